@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The entry points of the operations that read a store (ufs.h). */
+/* Starts the operations that read a store (check, stat, list, get), and dispatches them to the store's driver
+ * (ufs.h). */
 #include "ufs/ufs_http.h"
 #include "base/error.h"
 #include "ufs/ufs_impl.h"

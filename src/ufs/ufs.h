@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Under file systems (UFS): the storage behind the cache, one ops table, a folder for each store.
- * This header reads; ufs_write.h and ufs_upload.h write.
+ * The asynchronous API through which the cache reads the stores behind it (under file systems, UFS): buckets, HDFS, web
+ * servers and directories. Each kind of store has a driver in its own folder. ufs_write.h and ufs_upload.h have the
+ * writes.
  *
  *      struct ufs *u;
  *      r = ufs_open(loop, "s3://bucket/prefix", params, n, &u, message, sizeof(message));
@@ -36,7 +37,7 @@
 
 struct ufs;
 
-/* The validators of an object. They show whether the object has changed or was replaced. */
+/* The size, ETag and mtime of an object. Like HTTP's validators, they show whether it has changed or was replaced. */
 struct ufs_identity {
     char etag[72];     /* without quotes; "" when the store has none */
     uint64_t mtime_ns; /* the time of the last change, since 1970 */
@@ -58,17 +59,19 @@ struct ufs_entry {
     struct ufs_identity identity;
     uint64_t mtime_ns;       /* the content's time, where the store keeps one (store_time.h); 0: that of the identity */
     uint32_t mode, uid, gid; /* permission bits and owners; mode 0: the store has none */
-    struct text target;      /* a symlink's target; "": it leads out of the store. Borrowed while the callback runs */
-    struct text xattrs;      /* with op->attributes: base/xattr_list.h. Borrowed like target */
-    char storage_class[24];  /* the class as the bucket's service names it; "": not reported */
+    /* A symlink's target; "": the link leads out of the store. Borrowed while the callback runs. */
+    struct text target;
+    struct text xattrs;             /* with op->attributes: base/xattr_list.h. Borrowed like target */
+    char storage_class[24];         /* the class as the bucket's service names it; "": not reported */
     char version[UFS_VERSION_SIZE]; /* with op->as_of_ns: the store's version id; "": none */
-    bool undescribed;               /* op->heads_max has prevented the entry's HEAD, so its metadata is unknown */
+    bool undescribed;               /* the entry's metadata is unknown, because op->heads_max allowed no HEAD for it */
     /* Only ufs_stat() sets the fields below. */
-    struct text description; /* with op->describes: see ufs_write.h. Tags are only counted. Borrowed like target */
+    struct text description; /* with op->describes: the object's headers, with only a count of tags. Borrowed */
     bool has_acl;            /* with op->attributes, outside buckets: the file has more rights than its mode shows */
     bool has_xattrs;         /* in a bucket: op->attributes would return xattrs */
-    bool unfinished;         /* the write has not yet set the object's ACL: see UFS_WRITE_FINISH */
-    uint64_t tag;            /* the tag of the write that made the object (ufs_write.h); 0: another program made it */
+    bool unfinished;         /* the write that made the object has not set its ACL yet: see UFS_WRITE_FINISH */
+    /* The id that our write has stored with the object (ufs_write.h); 0: another program made it. */
+    uint64_t tag;
     struct ufs_metadata {
         uint32_t mode, uid, gid; /* `mode` is an st_mode with its type; 0: mode and owners are unknown */
         uint64_t mtime_ns;
@@ -82,8 +85,8 @@ struct ufs_param {
     const char *name, *value; /* e.g. "endpoint", "http://127.0.0.1:9000": see ufs_params.def */
 };
 
-/* In a bucket, a key may be an object and a directory. Each takes a request to find, so a stat can seek only one of
- * them. */
+/* What a stat looks for. In a bucket, a key may be both an object and a directory, and each takes a request to find. So
+ * a caller that needs only one of them saves a request. */
 enum ufs_seek { UFS_SEEK_ANY, UFS_SEEK_OBJECT, UFS_SEEK_DIRECTORY };
 
 /* The order in which waiting requests get a connection. */
@@ -93,12 +96,12 @@ enum ufs_priority { UFS_URGENT, UFS_AHEAD, UFS_BULK, UFS_PRIORITIES };
 struct ufs_cursor {
     struct buf last;    /* the greatest key of the returned pages; enough to resume a listing */
     struct buf token;   /* the store's continuation token */
-    bool by_levels;     /* the bucket lists unsorted, so each directory is read whole and sorted in memory */
+    bool by_levels;     /* the bucket's listings are unsorted, so each directory is read whole and sorted in memory */
     uint64_t level_max; /* input: with by_levels, a larger directory fails with -E2BIG; 0: no limit */
 };
 void ufs_cursor_fini(struct ufs_cursor *c);
 
-/* Links operations to the caller that waits for them. */
+/* Lets a waiting caller see the progress of its operations, and keep their retries going. */
 struct ufs_watch {
     _Atomic uint64_t progress_ns; /* when the store last advanced one of the operations. A file thread may set it */
     /* While this returns true, transient failures are retried beyond the deadline and the usual attempts. May be NULL. */
@@ -109,17 +112,16 @@ struct ufs_op {
     struct ufs *ufs;
     void (*done)(struct ufs_op *op);
     uint64_t deadline_ns; /* by clock_ns(), set by the caller before starting; 0: none */
-    /* A request in flight outlasts the deadline until it has been silent for this long. That suits results that are
-     * cached for later callers. 0: the request ends at the deadline. */
+    /* If not 0, a request in flight continues past the deadline until it has been silent for this long. That suits
+     * results that are cached for later callers. 0: the request ends at the deadline. */
     uint32_t response_ms;
     bool attributes; /* a listing also gives xattrs, and in a bucket modes, owners, times and symlinks: a HEAD each */
     bool describes;  /* a stat in a bucket also gives entry.description */
     bool one_page;   /* a listing of a bucket ends after the first response that has entries */
     bool plain;      /* a listing of a bucket sends no HEADs, whatever the parameter times says */
-    /* `heads` counts the HEADs for metadata, which stop at heads_max; heads_max 0: no limit */
+    /* `heads` counts the HEAD requests that a listing sends for metadata. It sends at most heads_max; 0: no limit. */
     uint32_t heads_max, heads;
-    uint64_t
-        as_of_ns; /* If not 0, a listing returns versions. In a versioned bucket, they are the newest before this time. */
+    uint64_t as_of_ns;   /* If not 0, list versions: in a versioned bucket, the newest of each key before this time. */
     const char *version; /* a get or stat in a bucket is for this version; NULL or "": the current one. Borrowed */
     struct ufs_cursor *cursor;  /* the position of a listing; may be NULL */
     enum ufs_seek seek;         /* whether a stat in a bucket seeks an object, a directory or both */
@@ -132,9 +134,9 @@ struct ufs_op {
     char message[400];      /* the reason if result < 0; after ufs_check(): a remark for the user, or "" */
     struct ufs_entry entry; /* the object that a stat, get or put has found or written; without its key */
     uint64_t bytes;         /* the bytes that were transferred */
-    uint64_t newest_ns;     /* list with as_of_ns: grows to the time of the newest write or deletion that it has read */
-    /* The caller's callbacks. ufs_list() passes one entry to each(), and ufs_get() one piece at a time to piece(),
-     * in order, from offset on. A negative result ends the operation with that code. */
+    uint64_t newest_ns;     /* list with as_of_ns: raised to the time of the newest write or deletion in the listing */
+    /* The caller's callbacks. ufs_list() passes each entry to each(). ufs_get() passes the bytes to piece() in
+     * consecutive chunks, from `offset` on. A negative result ends the operation with that code. */
     int (*each)(struct ufs_op *op, const struct ufs_entry *entry);
     int (*piece)(struct ufs_op *op, const void *p, size_t n);
     bool more;                         /* list: the page ended before the listing did: call again with the cursor */
@@ -163,8 +165,9 @@ void ufs_close(struct ufs *u, void (*closed)(void *arg), void *arg);
  * on u. `closed` is as for ufs_close(). */
 void ufs_replace(struct ufs *u, struct ufs *next, void (*closed)(void *arg), void *arg);
 
-/* The ufs calls `doubted` when the store refuses the given keys, because its owner may know newer parameters. The
- * requests wait until the owner calls ufs_replace() or ufs_no_news(), which it must not do from inside `doubted`. */
+/* Registers a callback for when the store refuses the credentials from the parameters, which may have been rotated. The
+ * requests then wait. The owner of u calls ufs_replace() if it has newer parameters, or else ufs_no_news(). It must not
+ * do that from inside `doubted`. */
 void ufs_set_doubted(struct ufs *u, void (*doubted)(void *arg), void *arg);
 void ufs_no_news(struct ufs *u);
 
@@ -179,12 +182,13 @@ void ufs_check_versions(struct ufs *u, struct ufs_op *op, void (*done)(struct uf
 
 /* Returns the environment variables that the ufs uses in place of parameters, separated by commas. */
 const char *ufs_variables(const struct ufs *u);
-/* Returns whether the store has responded as the gateway of another cluster. */
+/* Returns whether the store's responses show that it is the gateway of another Curvine cluster. */
 bool ufs_is_cluster(const struct ufs *u);
 
 /* Looks up a key. A key that only is a prefix of others is a directory. Errors: -ENOENT.
  * With UFS_SEEK_DIRECTORY, a bucket's response may have all entries of the directory. Then op->each gets them, if set.
- * With op->each, op->newest_ns also grows to the time of the newest object in the first page, which may be the marker. */
+ * With op->each, op->newest_ns is also raised to the time of the newest object in the first page, which may be the
+ * directory's own marker object. */
 void ufs_stat(struct ufs *u, struct ufs_op *op, struct text key, void (*done)(struct ufs_op *));
 
 /* Lists the entries of a directory (prefix: "" or with a final '/'), or of everything below it when recursive, in the order of
@@ -192,10 +196,10 @@ void ufs_stat(struct ufs *u, struct ufs_op *op, struct text key, void (*done)(st
  * An object that is named like the prefix itself ("a/") is listed when it has content; an empty one is only a marker.
  * Streamed page by page: memory does not grow with the listing. A recursive listing of a bucket without folders takes any prefix.
  *
- * A listing continues by repeating the call with the same op->cursor, also after an error. Only with UFS_LISTS_SORTED
- * is a key that was passed over known to be absent before the end, and only then does `after` lose no key.
- * Errors: -ERESTART, with a cursor: the store has another order. Discard the entries received, and call again: the cursor is
- * at the beginning, and by_levels. */
+ * A listing continues by repeating the call with the same op->cursor, also after an error. Without UFS_LISTS_SORTED, a
+ * key that the listing seems to have skipped may still come, and `after` may lose keys.
+ * Errors: -ERESTART, with a cursor: the store turned out to list in another order. Discard the entries received, and
+ * call again. The cursor is then at the beginning, with by_levels set. */
 void ufs_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max, bool recursive,
               int (*each)(struct ufs_op *, const struct ufs_entry *), void (*done)(struct ufs_op *));
 
@@ -214,7 +218,7 @@ struct ufs_counters {
     uint64_t bytes_in, bytes_out;
 };
 const struct ufs_counters *ufs_counters(const struct ufs *u);
-/* Congestion control (ufs_line.h); NULL: the store is not reached by HTTP. */
+/* Returns the state of the store's congestion control (ufs_line.h), or NULL if the store is not reached by HTTP. */
 const struct ufs_line *ufs_line_of(const struct ufs *u);
 bool ufs_may_prefetch(const struct ufs *u);        /* the parameter `prefetch` */
 uint64_t ufs_last_contact_ns(const struct ufs *u); /* returns when the store last made progress; 0: never */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Loads the window of a request's body from its source, and computes its checksums (ufs_body.h). */
+/* Reads the body of a write request from its source, one buffer (window) at a time, and computes its checksums
+ * (ufs_body.h). */
 #include "ufs/ufs_body.h"
 
 #include <errno.h>
@@ -11,8 +12,9 @@
 #include "ufs/ufs_text.h"
 
 #define STREAM_BYTES ((size_t)1 << 20)
-#define SUM_BYTES    ((size_t)64 << 10) /* so few bytes stay in the CPU cache for the second checksum */
-/* A larger window is freed on a file thread: the kernel takes its pages back one by one. */
+/* Checksums advance in steps of this size, so the bytes are still in the CPU cache for the second one. */
+#define SUM_BYTES ((size_t)64 << 10)
+/* A larger buffer is freed on a file thread, because returning its pages to the kernel would stall the loop. */
 #define FREE_ON_LOOP_MAX (1u << 20)
 /* Hashing so few bytes on the loop is cheaper than a round trip to a file thread. */
 #define HASH_ON_LOOP_MAX (32u << 10)
@@ -41,7 +43,7 @@ static int add_to_md5(struct ufs_body *b)
 static int hash_window(void *arg)
 {
     struct ufs_body *b = arg;
-    for (size_t at = 0; at < b->read.n; at += SUM_BYTES) { /* fixed steps make the hash independent of streaming */
+    for (size_t at = 0; at < b->read.n; at += SUM_BYTES) { /* fixed steps give the same hash for any window size */
         const size_t n = min(b->read.n - at, SUM_BYTES);
         if (b->wants_crc)
             b->crc = crc32_gzip_refl(b->at + at ? b->crc : 0, b->window + at, n);
@@ -92,7 +94,8 @@ static void on_read(struct ufs_read *rd, int result)
     loop_post(b->loop, &b->job);
 }
 
-/* Runs as a separate job, because libcurl requests a window inside a callback, where a source cannot start a request. */
+/* Reads the next bytes from the source. This is a separate loop job, because libcurl asks for them inside a callback,
+ * where a source cannot start a request. */
 static void read_source(struct loop_job *job)
 {
     struct ufs_body *b = container_of(job, struct ufs_body, job);
@@ -147,7 +150,7 @@ static int release_work(void *arg)
 static void released(struct io_op *io, int result)
 {
     struct release *r = container_of(io, struct release, io);
-    free(r->window); /* release_work() has not run if the loop stops */
+    free(r->window); /* still set if the loop stopped before release_work() ran */
     free(r);
 }
 

@@ -93,7 +93,8 @@ static bool is_path(const char *key)
     return true;
 }
 
-/* Validates a write. Without a key S3 would delete the bucket, and without an upload's id the object. */
+/* Validates a write. A missing argument would be dangerous: S3 would take a DELETE without a key for the bucket, and an
+ * abort without an upload id for the object. */
 static int check_write(const struct ufs *u, const struct ufs_write *w)
 {
     bool has_from = w->kind == UFS_WRITE_COPY || w->kind == UFS_WRITE_PART_COPY || w->kind == UFS_WRITE_RENAME;
@@ -114,8 +115,8 @@ static int check_write(const struct ufs *u, const struct ufs_write *w)
     return kinds[w->kind].of_upload && !w->upload_id.n ? -EINVAL : 0;
 }
 
-/* Returns whether dropping this line of a description loses nothing: a file's attributes or name hold the value, or
- * every object has it. */
+/* Returns whether a file system loses nothing by dropping this header of an object. That holds if the file's attributes
+ * or name have the value, or if every object has the header. */
 static bool is_implied(const char *line, struct text key)
 {
     static const char *const starts[] = {"x-amz-meta-mtime:",
@@ -139,7 +140,8 @@ static bool is_implied(const char *line, struct text key)
     return ufs_begins(line, type);
 }
 
-/* A file system cannot hold a description, so the write reports the lost lines. */
+/* Records an object's headers (its description) as lost, since a file system cannot store them. The write's message
+ * will name them. */
 static void drop_description(struct ufs_change *c)
 {
     struct buf lines cleanup(buf_fini) = {0};
@@ -166,7 +168,7 @@ void ufs_change_start(struct ufs *u, struct ufs_op *op, const struct ufs_write *
     if (c->w.attributes.foreign && c->w.attributes.description.n && !(u->abilities & UFS_CAN_DESCRIBE))
         drop_description(c);
     op->result = check_write(u, &c->w);
-    if (op->result == 0 && (w->key.n || w->kind != UFS_WRITE_MKDIR)) { /* the root exists already */
+    if (op->result == 0 && (w->key.n || w->kind != UFS_WRITE_MKDIR)) { /* a MKDIR of the root needs no request */
         u->ops->write(u, op);
         return;
     }

@@ -4,6 +4,7 @@
 
 #include "ufs/ufs_impl.h"
 
-/* Starts a write of any kind but the probe. With `blind`, the condition is left to the store. */
+/* Starts a write of any kind but UFS_WRITE_PROBE. With `blind`, we send the condition without checking the key
+ * ourselves, which tests whether the store enforces it. */
 void ufs_change_start(struct ufs *u, struct ufs_op *op, const struct ufs_write *w, bool blind,
                       void (*done)(struct ufs_op *));

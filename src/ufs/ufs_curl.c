@@ -10,7 +10,7 @@
 #include "base/descriptors.h"
 
 #define BYTES_PER_ITERATION (1u << 20) /* the most bytes of one socket before the loop serves the others */
-#define LOOKUPS_PER_S       32u        /* DNS lookups for one store on one loop */
+#define LOOKUPS_PER_S       32u        /* the most uncached DNS lookups a second, for one store on one loop */
 
 struct socket_watch {
     struct io_watch watch;
@@ -30,8 +30,8 @@ static void run_socket_action(struct ufs_curl *c, curl_socket_t s, int what)
             c->ended(m->easy_handle, m->data.result);
 }
 
-/* Serves a ready socket several times in a row. libcurl 7 reads one TLS record of 16 KiB in a call. An iteration of
- * the loop for each costs as much as the decryption. */
+/* Serves a ready socket several times in a row. libcurl 7 reads only one TLS record of 16 KiB in a call, and a loop
+ * iteration for each record would cost as much as its decryption. */
 static void on_ready(struct io_watch *watch, uint32_t events)
 {
     struct ufs_curl *c = container_of(watch, struct socket_watch, watch)->curl;
@@ -134,8 +134,8 @@ static void close_multi(struct ufs_curl *c)
     count_idle(c);
 }
 
-/* libcurl checks for old and dead connections only when a request begins. Without requests, only closing the multi
- * handle closes them. */
+/* Closes the multi handle after a time without requests. That is the only way to close its connections, because libcurl
+ * checks for old and dead ones only when a request begins. */
 static void close_if_idle(struct loop_timer *timer)
 {
     struct ufs_curl *c = container_of(timer, struct ufs_curl, idle_timer);
@@ -159,9 +159,9 @@ static bool open_multi(struct ufs_curl *c)
     return true;
 }
 
-/* Spreads new connections over the store's addresses. Large stores give a name many addresses, and limit the rate of
- * each. libcurl shuffles them only when it resolves the name, so a new connection bypasses its cache. A store that
- * closes each connection would flood the resolver that way, hence the limit. */
+/* Spreads new connections over the store's IP addresses, because large stores limit the rate of each. libcurl shuffles
+ * them only when it resolves the name, so we bypass its DNS cache. We do that at most LOOKUPS_PER_S times a second, or
+ * a store that closes each connection would flood the resolver. */
 static void spread_connections(const struct ufs_curl *c, CURL *easy)
 {
     curl_easy_setopt(easy, CURLOPT_DNS_SHUFFLE_ADDRESSES, 1L);

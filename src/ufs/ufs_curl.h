@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * libcurl's multi interface on one event loop, with the connections that it keeps. Owner: that loop. Only for ufs_transfer.c and ufs_http.c.
+ * Runs libcurl's multi interface on one event loop, and keeps its connections for reuse. Owner: that loop. Only for
+ * ufs_transfer.c and ufs_http.c.
  *
- * Connections without a request count as DESCRIPTORS_STORE_IDLE. Beyond that share, each request that ends closes one.
+ * Idle connections count towards the descriptor budget DESCRIPTORS_STORE_IDLE. When that is used up, each request that
+ * ends closes one.
  */
 #pragma once
 
@@ -35,5 +37,6 @@ struct ufs_curl *ufs_curl_new(struct loop *loop, unsigned connections, void (*en
 /* Starts a request. Returns false without memory. ufs_curl_remove() must follow each call, even a failed one. */
 bool ufs_curl_add(struct ufs_curl *c, CURL *easy);
 void ufs_curl_remove(struct ufs_curl *c, CURL *easy);
-/* Frees c later, on its loop. The jobs that were posted before must end all its requests. Any thread. */
+/* Frees c later, on its loop. By then, loop jobs that were posted earlier must have ended all its requests. Any
+ * thread. */
 void ufs_curl_close(struct ufs_curl *c);

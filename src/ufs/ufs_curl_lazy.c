@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The functions of libcurl for cv, which loads the library at the first call. Few commands talk to a store themselves, and loading
- * libcurl with its 26 libraries would add half to the time of a short command. The daemons link it as usual.
- * So this file is not in the module's archive. Any thread.
+ * Defines stubs of libcurl's functions for cv, which load the library at the first call. Few commands talk to a store
+ * themselves, and loading libcurl with its 26 libraries would add half to the time of a short command. The daemons link
+ * libcurl as usual, so this file is not in the module's archive. Any thread.
  */
 #define CURL_DISABLE_TYPECHECK
 #include <curl/curl.h>
@@ -39,7 +39,8 @@ static void *lazy_curl_find(void *_Atomic *found, const char *name)
         return LOADED(name)(__VA_ARGS__);                                                                              \
     }
 
-/* The one variable argument is a long, a pointer or a curl_off_t. All are passed alike. */
+/* The stubs forward the variadic argument of setopt and getinfo as a pointer. It may also be a long or a curl_off_t, so
+ * all three must have one size. */
 _Static_assert(sizeof(long) == sizeof(void *) && sizeof(curl_off_t) == sizeof(void *), "64-bit hosts only");
 #define FORWARD_OPTION(type, name, handle_type, option_type)                                                           \
     type(name)(handle_type handle, option_type option, ...)                                                            \

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Classifies a store's directories without a request. Call it on the loop of the ufs. */
+/* Tells from a directory's key, without a request, whether its entries can change and whether the store can list it.
+ * Call it on the loop of the ufs. */
 #pragma once
 
 #include "ufs/ufs.h"

@@ -28,7 +28,8 @@ static int append3(struct buf *b, struct text x, struct text y, struct text z)
     return r ? r : append(b, z);
 }
 
-/* Appends the escaped form of one component. Only the last component of a key can have `beside`. */
+/* Appends the escaped form of one component of a key. beside: a directory has the same name; only for the key's last
+ * component. */
 static int escape_component(struct text c, bool beside, struct buf *path)
 {
     int r = 0;
@@ -38,7 +39,7 @@ static int escape_component(struct text c, bool beside, struct buf *path)
     }
     if (r < 0)
         return r;
-    if (beside) /* the component after "=" may need a further escape */
+    if (beside) /* "%~=" marks an object beside a directory of its name; the rest may need an escape too */
         r = append(path, TEXT("%~="));
     if (r == 0 && (c.n == 0 || text_equal(c, TEXT(".")) || text_equal(c, TEXT(".."))))
         return append3(path, mark, c, TEXT(""));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The requests to one store: their queue, their limit, and second requests after late responses. All of that stays on
- * one loop, however many loops carry the transfers (ufs_transfer.h).
+ * Schedules the HTTP requests to one store: queues them, limits their concurrency, and hedges those with late
+ * responses. All of that runs on one loop, however many loops carry the transfers (ufs_transfer.h).
  *
  * While the store fails every request, retries are paced, so their rate does not grow with the number of callers.
  *
@@ -36,28 +36,29 @@
 
 #define RECEIVE_BYTES         (128L << 10)
 #define SEND_BYTES            (512L << 10)
-#define EXPECT_CONTINUE_BYTES (1u << 20) /* a larger body waits for "100 Continue" */
+#define EXPECT_CONTINUE_BYTES (1u << 20) /* a larger body is sent only after the server's "100 Continue" */
 #define SILENCE_S             30L
 #define SLOW_SILENCE_S        300L
 #define NAME_PAUSE_MS         1000u
-#define TRUST_S               600L /* for so long the parsed certificates are reused */
-#define FAILURES_MAX          16u  /* after so many failures in a row, retries are paced */
+#define TRUST_S               600L /* how long libcurl reuses the parsed CA certificates */
+#define FAILURES_MAX          16u  /* after so many failures in a row, retries are rate-limited */
 #define INTERVAL_NS           (200 * NS_PER_MS)
 #define ROUNDING_NS           (2 * NS_PER_MS) /* libcurl counts a timeout in whole milliseconds */
 #define DEAD_NS               (3 * NS_PER_S) /* after at least this long without a response, the connection may be dead */
 #define IDLE_S                118L           /* libcurl's own limit for reusing an idle connection */
 #define SAMPLE_NS             NS_PER_S       /* the interval between samples of the bytes that a request has sent */
-#define LARGE_TRANSFERS       16u            /* with more transfers on one loop, small pieces save memory */
+/* With more transfers on one loop, downloads use small buffers to save memory. */
+#define LARGE_TRANSFERS 16u
 
 struct ufs_http {
     struct loop *loop;
     struct ufs_connections connections;
     struct list waiting; /* requests that wait for a connection */
-    struct list held;    /* retries that wait for retry_timer */
+    struct list held;    /* rate-limited retries that wait for retry_timer */
     struct loop_timer retry_timer;
     unsigned failures; /* failed requests in a row */
     uint64_t tried_ns,
-        suspect_ns; /* When a new connection last tested the pool. Connections from before suspect_ns may be dead. */
+        suspect_ns; /* tried_ns: the last test of the pool. Connections older than suspect_ns may be dead. */
     struct ufs_line line;
     unsigned transfers, urgent; /* transfers in flight; urgent requests among them */
     unsigned rotations;
@@ -186,7 +187,7 @@ static void end_request(struct ufs_http_request *q)
     h->urgent -= q->was_urgent;
     if (q->reading)
         ufs_body_cancel(q->body);
-    send_waiting(h); /* waiting requests go before done(), which may start another request */
+    send_waiting(h); /* start queued requests first, so that one that done() starts cannot overtake them */
     finish_if_quiet(q);
 }
 
@@ -197,7 +198,8 @@ static uint64_t body_end(const struct ufs_http_request *q)
     return q->before.n + (q->body ? q->body->size : 0);
 }
 
-/* Returns the window that holds this position of the request's body, or an empty one if the byte must be loaded. */
+/* Returns the memory that holds the byte at this position of the request's body, or an empty range if that byte must be
+ * loaded first. */
 static struct transfer_window window_at(const struct ufs_http_request *q, uint64_t at)
 {
     if (at < q->before.n)
@@ -232,7 +234,8 @@ static void feed_transfer(struct ufs_http_request *q, uint64_t at)
 
 /* ---- receiving ---- */
 
-/* Decides between two transfers when t is the first with news. t wins unless it has failed. Returns whether t has won. */
+/* Picks the winner of a hedged request when t is the first of its two transfers to report anything. t wins unless it
+ * has failed, and the loser is dropped. Returns whether t has won. */
 static bool decide_race(struct ufs_http_request *q, struct ufs_transfer *t, const struct transfer_news *news)
 {
     struct ufs_transfer *other = t == q->second ? q->transfer : q->second;
@@ -266,8 +269,8 @@ static void deliver_piece(struct ufs_http_request *q, struct ufs_piece *piece)
         fail(q, r);
 }
 
-/* Retries after a refused certificate, if nothing was sent yet. The certificate may be in the system's directory, or
- * new in the file. Returns whether it retries. */
+/* Retries a request whose server certificate was refused, if nothing was sent yet. The retry reads all CA certificates
+ * again, since the right one may be in the system's directory, or new in the file. Returns whether it retries. */
 static bool retry_with_all_certificates(struct ufs_http_request *q)
 {
     struct ufs_transfer *t = q->transfer;
@@ -344,8 +347,8 @@ static bool set_up_body(struct ufs_transfer *t, const struct ufs_http_request *q
     return true;
 }
 
-/* Sets libcurl's options for the connection, with HTTP/1.1. HTTP/2 would put all requests on one connection, and
- * stores limit the rate of each. */
+/* Sets libcurl's options for the connection. We use HTTP/1.1, because HTTP/2 would put all requests on one connection,
+ * and stores limit the rate of each connection. */
 static void set_up_connection(CURL *e, const struct ufs_http *h)
 {
     curl_easy_setopt(e, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
@@ -364,8 +367,8 @@ static void set_up_connection(CURL *e, const struct ufs_http *h)
     }
 }
 
-/* Makes libcurl reuse the parsed certificates. If libcurl has a directory of certificates, as on Debian, it parses
- * the certificate file again for each connection. */
+/* Makes libcurl cache the parsed CA certificates. That needs CAPATH unset: with a directory of certificates, as on
+ * Debian, libcurl parses the certificate file again for each connection. */
 static void reuse_certificates(struct ufs_transfer *t, const struct ufs_http *h)
 {
 #if CURL_AT_LEAST_VERSION(7, 87, 0)
@@ -376,7 +379,8 @@ static void reuse_certificates(struct ufs_transfer *t, const struct ufs_http *h)
 #endif
 }
 
-/* Decides which pooled connections a request may reuse. libcurl counts idle times in whole seconds. */
+/* Keeps a request from reusing connections that were idle when the pool became suspect, since those may be dead.
+ * libcurl counts idle times in whole seconds, so the first 2 s use only new connections. */
 static void choose_connection(CURL *e, const struct ufs_http_request *q)
 {
     const long since_s = q->http->suspect_ns ? (long)((clock_ns() - q->http->suspect_ns) / NS_PER_S) : LONG_MAX;
@@ -438,7 +442,8 @@ static struct ufs_transfer *send_request(struct ufs_http_request *q)
     return t;
 }
 
-/* Starts a second transfer that races the first. At the user's limit of connections, the second replaces the first. */
+/* Hedges a request: starts a second transfer that races the first. If that would exceed the highest limit of
+ * connections, the second replaces the first. */
 static void send_second(struct ufs_http_request *q)
 {
     struct ufs_http *h = q->http;
@@ -460,7 +465,7 @@ static void check_late(struct loop_timer *timer)
     if (q->transfer->responded_ns || (q->second && q->second->responded_ns) ||
         (q->deadline_ns && q->deadline_ns < now + late_ns && !q->response_ms))
         return;
-    if (now < q->began_ns + late_ns) /* all responses have become slower */
+    if (now < q->began_ns + late_ns) /* the estimate has risen since the timer was set, so wait longer */
         return loop_timer_start(h->loop, timer, q->began_ns + late_ns);
     const bool is_suspect = q->began_ns < h->suspect_ns;
     if (!is_suspect && now >= q->began_ns + max(2 * late_ns, DEAD_NS) && now >= h->tried_ns + DEAD_NS)
@@ -472,8 +477,9 @@ static void check_late(struct loop_timer *timer)
         loop_timer_start(h->loop, timer, now + late_ns);
 }
 
-/* Samples the progress of a request. The first bytes do not count, since they only fill the socket's buffer. A store
- * that copies or completes an object is silent until it has finished, so that wait counts as progress. */
+/* Checks once a second whether a request is making progress. The first sample does not count, since its bytes only fill
+ * the socket's buffer. A store that copies or completes an object is silent until it has finished, so that wait counts
+ * as progress. */
 static void check_sent(struct loop_timer *timer)
 {
     struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);
@@ -520,9 +526,9 @@ static struct ufs_http_request *next_waiting(struct ufs_http *h)
     return best;
 }
 
-/* Returns whether this store may open another connection. A store may have as many requests as there are descriptors
- * left for all stores. So busy stores get equal parts, and leave one for the next (Choudhury and Hahne, "Dynamic
- * queue length thresholds for shared-memory packet switches", 1998). */
+/* Returns whether this store may open another connection. Its requests in flight must be fewer than the descriptors
+ * that are left for all stores. So busy stores get equal parts, and leave one part for a further store (Choudhury and
+ * Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998). */
 static bool has_descriptor(const struct ufs_http *h)
 {
     return !h->transfers || h->transfers < descriptors_left(DESCRIPTORS_STORE_REQUESTS);
@@ -541,8 +547,8 @@ static void fail_unsent(struct ufs_http_request *q)
     fail(q, -CV_DEADLINE);
 }
 
-/* Returns whether a waiting request is at its deadline. Requests often share a deadline, so one that times out frees
- * its connection just before the timers of the others fire. */
+/* Returns whether a queued request is at its deadline, so that sending it is useless. This is common: requests often
+ * share a deadline, and one that times out frees its connection just before the timers of the others fire. */
 static bool has_waited_too_long(const struct ufs_http_request *q)
 {
     return q->has_waited && q->deadline_ns && !q->response_ms && clock_ns() + ROUNDING_NS >= q->deadline_ns;
@@ -559,9 +565,9 @@ static void send_waiting(struct ufs_http *h)
     }
 }
 
-/* Returns whether an urgent request may exceed the limit of connections. A few readers need not wait for the end of
- * a load's range. The user's limit holds, and so does one after SlowDown. */
-static bool may_pass_limit(const struct ufs_http *h, const struct ufs_http_request *q)
+/* Returns whether an urgent request may exceed the adaptive limit of connections, so that readers need not wait for a
+ * load's long requests. A limit that the user has set, or that a SlowDown has lowered, is never exceeded. */
+static bool may_exceed_limit(const struct ufs_http *h, const struct ufs_http_request *q)
 {
     return priority_of(q) == UFS_URGENT && h->urgent < h->line.limit / 4 && h->line.limit >= h->line.first &&
            h->transfers < h->line.most && has_descriptor(h);
@@ -575,7 +581,8 @@ static void recheck_soon(struct ufs_http_request *q)
         loop_timer_start(q->http->loop, &q->timer, is_watched ? min(deadline_ns, clock_ns() + SAMPLE_NS) : deadline_ns);
 }
 
-/* A waiting request counts as making progress while the store serves the requests before it. */
+/* Checks the deadline of a queued request. While the store serves the requests before it, a watched request counts as
+ * making progress, and its deadline may be extended. */
 static void check_waiting(struct loop_timer *timer)
 {
     struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);
@@ -612,7 +619,7 @@ void ufs_http_start(struct ufs_http *h, struct ufs_http_request *q)
     list_push_back(q->is_held ? &h->held : &h->waiting, &q->link);
     if (q->is_held && !loop_timer_running(&h->retry_timer))
         release_next_retry(&h->retry_timer);
-    else if (!q->is_held && may_pass_limit(h, q))
+    else if (!q->is_held && may_exceed_limit(h, q))
         begin_request(q);
     send_waiting(h);
     q->has_waited = !q->transfer;

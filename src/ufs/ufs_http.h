@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * HTTP requests to one store, on connections that are kept and reused. The caller retries them and interprets their responses.
- * Owner: the loop, on which all callbacks run. If it has a group (io/loop_group.h), libcurl and TLS run on the group's loops.
+ * Sends HTTP requests to one store, on a pool of reused connections. The caller retries them and interprets their
+ * responses. Owner: the loop, on which all callbacks run. If that loop has a group of helper loops (io/loop_group.h),
+ * libcurl and TLS run there.
  */
 #pragma once
 
@@ -61,14 +62,13 @@ struct ufs_http_request {
         /* The deadline by clock_ns(), including the wait for a connection. 0: only connecting (10 s) and stalling
          * (30 s) are bounded. */
         deadline_ns;
-    uint32_t
-        response_ms; /* If not 0, a request that has a connection outlasts the deadline until it has been silent for this long. */
+    uint32_t response_ms;    /* If not 0, a running request outlasts the deadline until it is silent for this long. */
     const struct ufs_op *op; /* the operation that is notified of progress (ufs_progress()); may be NULL */
-    bool is_retry;           /* retries are paced while the store fails all requests */
-    uint64_t moved_before;   /* an earlier attempt moved so many bytes, so they count as no progress */
+    bool is_retry;           /* a retry; these are rate-limited while the store fails all requests */
+    uint64_t moved_before;   /* the bytes that an earlier attempt transferred; only further ones count as progress */
     bool once;               /* libcurl must not repeat the request, as it does when a reused connection is dead */
     bool slow;               /* the server may work for minutes before it responds */
-    /* Unless this is LINE_ONCE, a request with a late response is also sent on a second connection. */
+    /* Unless this is LINE_ONCE, a request whose response is late is hedged: sent again on a second connection. */
     enum line_kind kind;
     const enum ufs_priority *priority; /* the priority may change while the request waits. NULL: urgent */
     struct ufs_body *body;             /* the body of a PUT or POST; NULL: an empty one */
@@ -109,8 +109,8 @@ struct ufs_http_request {
     struct ufs_http *http;
     struct ufs_transfer *transfer, *second;
     bool reading, ending, was_urgent, has_waited;
-    bool is_held, is_fresh;  /* the request waits in ufs_http.held; its next transfer gets a new connection */
-    uint64_t trial_ns;       /* when the request began to test the pool with a new connection, or 0 */
+    bool is_held, is_fresh;  /* the retry waits in ufs_http.held; the next send gets a new connection */
+    uint64_t trial_ns;       /* when it was resent on a new connection, to test the pooled ones; 0: never */
     uint64_t sampled;        /* the bytes sent at the last sample, plus one; 0: no sample yet */
     struct loop_timer timer; /* runs while the request waits for a connection or for the response */
     struct loop_job job;

@@ -104,14 +104,15 @@ bool ufs_identity_equal(const struct ufs_identity *a, const struct ufs_identity 
     return a->mtime_ns == b->mtime_ns && a->size == b->size;
 }
 
-/* The ETags of a store that renames begin with the file's inode number. */
+/* Compares the ETags up to the first '-'. In a store that renames, that part is the file's inode number. */
 bool ufs_same_file(const struct ufs_identity *a, const struct ufs_identity *b)
 {
     size_t n = strcspn(a->etag, "-");
     return a->etag[n] && strncmp(a->etag, b->etag, n + 1) == 0;
 }
 
-/* Write access to the bucket must not be enough to create a set-user-ID program. */
+/* Drops the set-ID bits of files, because write access to the bucket must not be enough to create a set-user-ID
+ * program. */
 void ufs_entry_restore(struct ufs_entry *e, const struct ufs_metadata *metadata)
 {
     e->mtime_ns = metadata->mtime_ns;

@@ -6,29 +6,32 @@
 #include "ufs/ufs_http.h"
 #include "ufs/ufs_write.h"
 
-/* Our unfinished files and probes have names that begin like this. Listings leave them out. */
+/* Our temporary objects (unfinished files and test objects) have names that begin like this. Listings leave them
+ * out. */
 #define UFS_HIDDEN        ".curvine-upload-"
-#define UFS_TAG_XATTR     "user.curvine.write"   /* where stores without metadata keep a write's tag */
+#define UFS_TAG_XATTR     "user.curvine.write"   /* the xattr with a write's tag, in stores without object metadata */
 #define UFS_SYMLINK_XATTR "user.curvine.symlink" /* in a store without symlinks: the target of the emulated symlink */
 
-/* A write as the driver receives it: validated, with a tag, and with a zero after each text. Keys of MKDIR end with '/'. */
+/* A write as the driver receives it. It is validated, has a tag, and each of its texts ends with a zero. Keys of MKDIR
+ * end with '/'. */
 struct ufs_change {
     struct ufs_write w;
     struct ufs_identity expect, from;
     const char *from_root;    /* the root of the ufs that from.key is in */
     const char *name;         /* the name of the write's kind, for messages */
     unsigned xattrs_left_out; /* extended attributes that the store cannot hold; the driver counts them */
-    char dropped[240];        /* see ufs_change_drop() */
-    bool blind;               /* the write is part of a probe, and leaves its condition to the store */
+    char dropped[240];        /* the headers that the store could not hold: see ufs_change_drop() */
+    bool blind;               /* a test write: send the condition without checking the key first */
     struct ufs_op *op;
     struct loop_job refusal;
     char texts[];
 };
 
-/* Notes that the store cannot hold this line of a description. The write's message will name the line. */
+/* Records that the store cannot hold this header of the object. The write's message will name the header. */
 void ufs_change_drop(struct ufs_change *c, const char *line);
 
-/* The conditions that a store enforces. CREATE means only that no object exists yet, and excludes the other two. */
+/* The conditional writes that a store enforces. CREATE means that it enforces only "no object exists yet", and is never
+ * set with the other two. */
 enum { UFS_ENFORCES_PUT = 1, UFS_ENFORCES_DELETE = 2, UFS_ENFORCES_CREATE = 4 };
 extern const char *const ufs_enforced_names[5];
 
@@ -46,7 +49,7 @@ struct ufs_ops {
     void (*read_level)(struct ufs *u, struct ufs_op *op, struct ufs_level *l);
     void (*get)(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs_identity *id, uint64_t offset,
                 uint64_t n);
-    void (*write)(struct ufs *u, struct ufs_op *op); /* executes op->change, which is never a probe */
+    void (*write)(struct ufs *u, struct ufs_op *op); /* executes op->change; UFS_WRITE_PROBE never comes here */
     void (*cancel)(struct ufs_op *op);               /* only for a running operation */
     enum ufs_directory (*directory)(const struct ufs *u, struct text key); /* NULL: all are UFS_CHANGING */
 };
@@ -71,19 +74,19 @@ struct ufs {
     unsigned abilities;          /* bits of enum ufs_ability; the driver's open() sets them */
     unsigned enforced;           /* the conditions that the store enforces, as UFS_ENFORCES_ bits */
     bool only_creates;           /* the service has no other condition than UFS_ENFORCES_CREATE */
-    bool keeps_versions;         /* learned: a replaced object stays as an older version */
+    bool keeps_versions;         /* a response has shown that the bucket keeps replaced objects as versions */
     uint64_t part_bytes;         /* the least size of a part */
     const struct ufs_http *pool; /* NULL: the store is not reached by HTTP */
     struct keyring *keyring;     /* NULL: the store needs no keys */
-    /* This function and the next are set together with `keyring`: see keyring.h. */
+    /* keyring_news() and keyring_stop() of keyring.h. Both pointers are set if `keyring` is. */
     void (*keyring_news)(struct keyring *k);
     void (*keyring_stop)(struct keyring *k);
     struct ufs_counters counters;
     _Atomic uint64_t last_contact_ns; /* see ufs_last_contact_ns() */
     struct list running;              /* the running operations, linked by ufs_op.link */
-    unsigned busy;                    /* see ufs_busy() */
+    unsigned busy;                    /* the count of background work that closing waits for: see ufs_busy() */
     bool closing;
-    struct ufs *next, *previous; /* see ufs_replace() */
+    struct ufs *next, *previous; /* the ufs that replaces this one, and the one that it replaces: see ufs_replace() */
     void (*doubted)(void *arg);
     void *doubted_arg;
     void (*closed)(void *arg);
@@ -133,11 +136,12 @@ bool ufs_is_user_xattr(struct text name);
 bool ufs_keeps_xattr(const struct ufs_attributes *a, struct text name);
 /* Returns whether this member of a->xattrs replaces the previous object's value. */
 bool ufs_sets_xattr(const struct ufs_attributes *a, struct text name);
-/* Replaces the unchanged mode and owners by those of the previous file, and drops unchanged xattrs: the store copies
- * its own. */
+/* Fills in the mode and owners that the write leaves unchanged from the previous file. Removes the unchanged xattrs
+ * from *a, because the driver copies those itself. */
 void ufs_inherit(struct ufs_attributes *a, const struct ufs_entry *previous);
 
-/* Count background work that is no operation. Closing waits for that work, so u may be freed soon after ufs_idle(). */
+/* Mark the start and the end of background work that is not an operation. Closing waits for that work, so u may be
+ * freed soon after ufs_idle(). */
 void ufs_busy(struct ufs *u);
 void ufs_idle(struct ufs *u);
 

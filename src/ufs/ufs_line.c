@@ -7,14 +7,16 @@
 
 #define LIMIT_FIRST       32u
 #define LIMIT_MOST        256u
-#define LIMIT_LEAST       4u /* after SlowDown: a stalled request must not stop all others */
-#define RECOVER_RESPONSES 8u /* responses that earn one more connection */
+#define LIMIT_LEAST       4u /* the lowest limit after SlowDown, so that one stalled request cannot stop all others */
+#define RECOVER_RESPONSES 8u /* after SlowDown, the limit grows by one for so many responses */
 #define REST_ROUNDS       16u
-/* A trial with small requests gets so many rounds, because opening connections, or one delay, spoils such a round. */
+/* With small requests, a doubled limit gets so many rounds to show a gain. Opening connections, or one delay, can spoil
+ * such a short round. */
 #define BRIEF_ROUNDS  4u
 #define GAIN_LEAST    1.25
-#define REQUEST_BYTES (256u << 10)   /* a request counts as so many bytes */
-#define SLOW_NS       (2 * NS_PER_S) /* longer requests could miss their deadlines in a trial */
+#define REQUEST_BYTES (256u << 10) /* added to each request's bytes, so that small ones count as throughput */
+/* If requests take longer, the limit is lowered, not doubled: they could miss their deadlines. */
+#define SLOW_NS (2 * NS_PER_S)
 
 #define MIB        (UINT64_C(1) << 20)
 #define PART_LEAST (MIB / 8)
@@ -24,14 +26,14 @@
 #define LATE_NS      (100 * NS_PER_MS) /* no response counts as late before this time */
 #define NEAR_NS      (10 * NS_PER_MS)
 #define NEAR_LATE_NS                                                                                                   \
-    (3 * NS_PER_S) /* A near store that responds late waits for its disks, and a second request would wait, too. */
+    (3 * NS_PER_S) /* Hedge late for a near store: it waits for its disks, and a second request would wait too. */
 
 void ufs_line_init(struct ufs_line *l, unsigned connections)
 {
     *l = (struct ufs_line){
         .first = connections ?: LIMIT_FIRST, .most = connections ?: LIMIT_MOST, .least_delay_ns = UINT64_MAX};
     l->limit = l->first;
-    l->credit = 1; /* the late request counts, too */
+    l->credit = 1; /* stands for the late request itself, so that one in 20 can be hedged */
 }
 
 /* ---- the limit ---- */

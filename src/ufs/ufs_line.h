@@ -3,10 +3,10 @@
  * Congestion control for the connections to a store: estimates the best number of requests in flight, and when a
  * response is late. The module is pure: times are arguments.
  *
- * While requests wait for a connection, the limit doubles for a trial round. It stays doubled if the throughput grows
- * by a quarter (by Little's law: the limit times the speed of one request). Otherwise the limit returns, and trials
- * pause. SlowDown halves the limit, once for all requests that were in flight. Then it grows by one for every eight
- * responses.
+ * Throughput is measured in rounds of responses. While requests wait for a connection, the limit doubles on trial. It
+ * stays doubled if the throughput grows by a quarter (by Little's law: the limit times the speed of one request).
+ * Otherwise the limit returns, and trials pause. A throttling response (SlowDown) halves the limit, once for all
+ * requests that were in flight. Then the limit grows by one for every eight responses.
  *
  * Requests whose response is late may be sent again, one in twenty at most (Dean and Barroso, "The Tail at Scale",
  * 2013).
@@ -22,10 +22,10 @@ enum line_kind { LINE_ONCE, LINE_OBJECT, LINE_LISTING, LINE_KINDS };
 struct ufs_line {
     unsigned limit;       /* the current limit of requests in flight */
     unsigned first, most; /* the initial and the highest limit */
-    unsigned before;      /* the limit before it doubled; 0: this round is no trial */
+    unsigned before;      /* the limit before it was doubled on trial; 0: no trial runs */
     double rate_before;
-    unsigned failed_rounds; /* the rounds of the current trial that have gained no throughput */
-    unsigned rest;          /* rounds until the next trial */
+    unsigned failed_rounds; /* the rounds in which the doubled limit has brought no throughput */
+    unsigned rest;          /* rounds of measurement until the limit may be doubled again */
     uint64_t reduced_ns;
     struct {
         uint64_t began_ns, bytes, spent_ns;
@@ -36,7 +36,7 @@ struct ufs_line {
     } delays[LINE_KINDS];
     uint64_t least_delay_ns;
     uint64_t mib_ns; /* the time that one connection takes for a MiB; 0: unknown */
-    unsigned credit; /* responses that have not yet paid for a second request */
+    unsigned credit; /* the budget for hedged requests: each response adds 1, and each hedge costs 20 */
 };
 
 /* Initializes the state. `connections` is the user's limit, or 0 for none. */
@@ -59,5 +59,6 @@ void ufs_line_received(struct ufs_line *l, uint64_t bytes, uint64_t spent_ns);
  * UINT32_MAX: unknown. */
 uint32_t ufs_line_part_bytes(const struct ufs_line *l);
 
-/* A queue with priorities gives one in so many free slots to the request that has waited longest, so none starves. */
+/* The queue of requests gives one in so many free connections to the request that has waited longest, whatever its
+ * priority, so none starves. */
 #define LINE_FAIR_SHARE 8u

@@ -17,7 +17,8 @@ struct meter {
     char uri[];
 };
 
-/* The list has only the stores with requests since the last drain, so it is short. A lock is cheap beside a request. */
+/* The counts of the stores that had requests since the last drain. The list is short, and its lock is cheap compared to
+ * a request. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct meter *meters;
 
@@ -102,7 +103,8 @@ static bool add_within(struct rec_directory_usage u, uint64_t bytes_max)
 
 void ufs_meter_add_directory(const struct rec_directory_usage *usage)
 {
-    static const uint32_t levels[] = {8, 4, 2, 1}; /* each depth may fill one more quarter of the bound */
+    /* Path depths to try; each shorter one may fill another quarter of the memory limit. */
+    static const uint32_t levels[] = {8, 4, 2, 1};
     struct rec_directory_usage u = *usage;
     pthread_mutex_lock(&lock);
     for (size_t i = 0; i < array_size(levels); i++) {

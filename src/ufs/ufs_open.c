@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens, replaces and closes a ufs. */
+/* Opens a store from its URI and parameters, replaces it when the parameters change, and closes it (ufs.h). */
 #include "ufs/ufs_impl.h"
 
 #include <assert.h>
@@ -213,7 +213,7 @@ void ufs_close(struct ufs *u, void (*closed)(void *arg), void *arg)
     close_if_quiet(u);
 }
 
-/* u holds `next` open until u itself is freed. */
+/* `next` cannot be freed before u, because u's operations move there. */
 void ufs_replace(struct ufs *u, struct ufs *next, void (*closed)(void *arg), void *arg)
 {
     assert(u->loop == next->loop && u->ops == next->ops && !next->previous);

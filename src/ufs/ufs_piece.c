@@ -10,7 +10,7 @@
 #include "base/cleanup.h"
 #include "base/host.h"
 
-/* Pieces are pooled, because new memory costs more in page faults than the copy into it. */
+/* Pools of free download buffers. New memory would cost more in page faults than the copy into it. */
 static struct spares {
     pthread_mutex_t lock;
     struct list pieces;
@@ -36,8 +36,8 @@ static struct ufs_piece *take_spare(struct spares *s, size_t size)
     return piece;
 }
 
-/* Returns a piece to the pool, or frees it. The pool grows with the pieces in use, since their number then varies
- * more. A large host keeps more, because freeing takes time on its single control loop. */
+/* Returns a buffer to the pool, and frees the surplus. The pool may grow with the buffers in use, since their number
+ * then varies more. A large host keeps more, because freeing takes time on the worker's single control loop. */
 static void put_spare(struct spares *s, struct ufs_piece *piece)
 {
     const uint64_t kept = bound(ufs_pieces) * max(host_defaults()->worker_store_loops / 8, 1u);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Buffers for bytes on their way from a source to a disk, with flow control. The control loop passes them on without a
- * copy. The source counts the pieces that the receiver has kept, and pauses while there are too many. So a slow disk
- * slows only its own sources. */
+/* Carries downloaded bytes from a store to a disk in buffers (*pieces*), with flow control. The worker's control loop
+ * passes them on without a copy. A download counts the pieces that its receiver still holds, and pauses while there are
+ * too many. So a slow disk slows only the downloads that write to it. */
 #pragma once
 
 #include <stddef.h>
@@ -11,8 +11,8 @@
 
 #define UFS_PIECE_BYTES (1u << 20)
 #define UFS_SMALL_PIECE_BYTES                                                                                          \
-    (256u << 10) /* the page cache makes its pages as large as the writes, and smaller ones are slower to read */
-#define UFS_PIECES_KEPT 2u /* one piece is written while the next one arrives */
+    (256u << 10)           /* not smaller: the page cache sizes its pages by the writes, and small ones read slowly */
+#define UFS_PIECES_KEPT 2u /* the pieces that a receiver may hold: one is written while the next arrives */
 
 struct ufs_piece {
     struct list link; /* for the lists of the piece's holder */
@@ -30,21 +30,22 @@ struct ufs_piece *ufs_piece_new(uint32_t capacity);
 void ufs_piece_free(struct ufs_piece *piece);
 void ufs_pieces_free(struct list *pieces);
 
-/* Lets the piece function of a get keep its bytes. They are copied only if the driver has not used ufs_flow_offer().
- * Returns NULL without memory. */
+/* Lets the piece() callback of ufs_get() keep the bytes that it was given. They are copied only if the driver has not
+ * used ufs_flow_offer(). Returns NULL without memory. */
 struct ufs_piece *ufs_piece_keep(const void *p, size_t n);
 
-/* The pieces that one source has passed to its receiver. Owner: the receiver's loop. */
+/* Flow control for one download: the buffers that its receiver still holds. Owner: the receiver's loop. */
 struct ufs_flow {
     struct list kept;
     unsigned count;
-    void (*freed)(struct ufs_flow *flow); /* a piece was freed; must not call the receiver */
+    void (*freed)(struct ufs_flow *flow); /* called when the receiver has freed a piece; must not call the receiver */
 };
 
 void ufs_flow_init(struct ufs_flow *flow, void (*freed)(struct ufs_flow *flow));
 void ufs_flow_fini(struct ufs_flow *flow); /* kept pieces stay valid; accepts a zeroed flow */
 void ufs_flow_add(struct ufs_flow *flow, struct ufs_piece *piece);
 
-/* Call these around a piece function. The first adds the piece to the flow, and the second frees it unless it was kept. */
+/* A driver calls these before and after the piece() callback of a get, so that the callback can keep the buffer without
+ * a copy. The first adds the buffer to the flow, and the second frees it unless it was kept. */
 void ufs_flow_offer(struct ufs_flow *flow, struct ufs_piece *piece);
 void ufs_flow_offer_end(void);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The keys and identities of a staged file that consists of segments (ufs_segments.h). */
+/* Builds the keys and the identity of a file that write-back has parked in the store, one object for each block
+ * (ufs_segments.h). */
 #include "ufs/ufs_segments.h"
 
 #include <inttypes.h>

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A file that outgrows the cache waits in its store as *segments*: the objects KEY.d/0, KEY.d/1 ..., one for each block. So it grows
- * without a copy of what is there already. KEY is a staging key of write-back, which holds no object then. Its identity has the ETag
+ * Names the *segments* of a file that has outgrown the cache before its upload. Write-back parks its blocks in the
+ * store, as the objects KEY.d/0, KEY.d/1 ..., so the file grows without a copy of what is there already. KEY is a
+ * temporary key of write-back, and holds no object itself. The file's identity has the ETag
  *
  *      segments-SHIFT-TAG      each segment but the last has 2^SHIFT bytes
  *
- * ufs_get() reads within one segment, and ufs_upload.h takes the whole as a base. Stored from feature level 12 on.
+ * ufs_get() reads within one segment, and ufs_upload.h can copy from all as one base object. Stored from feature level
+ * 12 on.
  */
 #pragma once
 

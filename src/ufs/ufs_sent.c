@@ -29,7 +29,8 @@ static uint64_t name_of(const char *upload_id, const struct ufs_part *part)
 
 void ufs_sent_put(struct ufs_sent *s, const char *upload_id, const struct ufs_part *part, uint64_t hash)
 {
-    if (!part->etag[strspn(part->etag, "0")]) /* Azure's ETag for any part whose MD5 came too late */
+    /* All zeros is no real ETag: Azure parts get it when their MD5 was not known in time. */
+    if (!part->etag[strspn(part->etag, "0")])
         return;
     if (s->slots || (s->slots = calloc(SLOTS, sizeof(*s->slots))))
         s->slots[place_of(upload_id, part)] = (struct ufs_sent_slot){name_of(upload_id, part), hash};

@@ -70,7 +70,8 @@ struct object_read {
     struct ufs_op op;
     struct ufs_read *rd;
     size_t got, requested;
-    const struct ufs_object_source *segments; /* each segment takes a request; NULL: one object */
+    /* Set if the file is stored as several objects, each read by its own request. */
+    const struct ufs_object_source *segments;
 };
 
 static int object_piece(struct ufs_op *op, const void *p, size_t n)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The source of a write's bytes: an interface, and implementations for memory, a file and an object. Owner: the loop of
- * the ufs that writes. */
+/* The interface through which a write to a store reads its bytes, with implementations for memory, a file and an
+ * object. Owner: the loop of the ufs that writes. */
 #pragma once
 
 #include "ufs/ufs.h"
@@ -10,7 +10,8 @@ struct ufs_read {
     uint64_t offset;
     size_t n; /* the bytes to read: never 0, 16 MiB at most */
     void *p;
-    /* Where one read is split into a series, the bytes before and after this one. No store accepts an unfinished series. */
+    /* If a request's body is read in several calls: its bytes before and after this read. A store does not accept the
+     * request until it has the last one. */
     size_t before, after;
     /* The source calls done() exactly once, on the loop, inside read() or later: 0 when all n bytes are at p, or a
      * negative code, which ends the write. A cancelled write waits for it. */
@@ -25,7 +26,7 @@ struct ufs_read {
 /* The provider of the bytes embeds this struct. */
 struct ufs_source {
     void (*read)(struct ufs_source *source, struct ufs_read *rd);
-    bool is_near; /* many small reads cost no more than a large one */
+    bool is_near; /* reads are local, so many small ones cost no more than a large one */
 };
 
 struct ufs_memory_source {

@@ -55,7 +55,8 @@ void ufs_wipe(struct buf *b)
 void ufs_shorten(char *s, size_t most)
 {
     static const char gap[] = "...";
-    const size_t gap_n = strlen(gap), word_min = 48; /* longer than the name of any action that a store needs */
+    /* Words up to word_min stay whole: that covers the names of all actions. */
+    const size_t gap_n = strlen(gap), word_min = 48;
     for (size_t n; (n = strlen(s)) > most;) {
         char *longest = s;
         for (char *word = s; *word; word += strcspn(word, " "), word += strspn(word, " "))
@@ -107,8 +108,8 @@ uint64_t ufs_time_ns(const char *s)
 
 static EVP_MD *md5;
 
-/* Fetches MD5. A host may load the FIPS provider alone. MD5 then comes from a private context, which leaves the
- * host's choice in force for everything else. */
+/* Fetches OpenSSL's MD5. If the host has loaded only the FIPS provider, takes MD5 from a private library context. That
+ * leaves the host's choice in force for everything else. */
 static void fetch_md5(void)
 {
     static OSSL_LIB_CTX *own;

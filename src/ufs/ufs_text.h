@@ -32,8 +32,8 @@ static inline bool ufs_begins(const char *s, const char *with)
     return strncmp(s, with, strlen(with)) == 0;
 }
 
-/* Makes a service's message fit into `most` bytes. Its longest words, such as ARNs, lose their middles first, because the short
- * ones name the action and the reason. Then it loses its end. */
+/* Shortens a service's error message to `most` bytes. First cuts the middles out of its longest words, such as ARNs,
+ * because the short ones name the action and the reason. If that is not enough, cuts off the end. */
 void ufs_shorten(char *s, size_t most);
 
 /* Returns whether s is printable ASCII without spaces. */

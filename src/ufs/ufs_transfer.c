@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs one HTTP request in libcurl on a store loop, and exchanges its bytes with the home loop (ufs_transfer.h). */
+/* Runs one HTTP request in libcurl on a helper thread (a store loop), and exchanges its bytes with the loop that
+ * started it, its home loop (ufs_transfer.h). */
 #include "ufs/ufs_transfer.h"
 
 #include <errno.h>
@@ -9,7 +10,7 @@
 #include "base/descriptors.h"
 #include "ufs/ufs_http.h"
 
-#define FLUSH_MS    500 /* after this time, a partial piece is passed on */
+#define FLUSH_MS    500 /* after this time, a partly filled download buffer is passed on */
 #define FIRST_BYTES (64u << 10)
 #define HEAD_MAX    (1u << 20)
 
@@ -29,8 +30,8 @@ static void unref(struct ufs_transfer *t)
 
 /* ---- on the store loop ---- */
 
-/* Notifies the home loop of the transfer's news. The caller holds the lock, because the home loop may end once the
- * transfer is dropped. */
+/* Schedules the delivery of the transfer's events (t->news) on the loop that owns it. The caller holds the lock,
+ * because that loop may end once it has dropped the transfer. */
 static void post_news(struct ufs_transfer *t)
 {
     if (t->news_posted || t->dropped)
@@ -67,8 +68,8 @@ static size_t on_header(char *line, size_t size, size_t count, void *user)
     return t->head.n + n <= HEAD_MAX && buf_append(&t->head, line, n) == 0 ? n : 0;
 }
 
-/* Returns whether the receiver holds too many pieces. If the receiver is full, the next piece that it frees resumes
- * the transfer. */
+/* Returns whether the receiver holds too many download buffers. If so, the next buffer that it frees resumes the
+ * transfer. */
 static bool is_receiver_full(struct ufs_transfer *t)
 {
     pthread_mutex_lock(&t->lock);
@@ -82,8 +83,8 @@ static void flush(struct loop_timer *timer)
     publish(container_of(timer, struct ufs_transfer, there.flush), false);
 }
 
-/* Allocates the next piece. A piece ends at a multiple of piece_bytes, or with the body. A small first piece is the
- * exception. */
+/* Allocates the next download buffer. It ends at a multiple of piece_bytes in the body, or with the body. Only a first
+ * buffer with begins_small is shorter. */
 static struct ufs_piece *begin_piece(struct ufs_transfer *t)
 {
     const bool is_small = t->begins_small && !t->there.received && t->there.left >= UFS_PIECE_BYTES;
@@ -92,7 +93,8 @@ static struct ufs_piece *begin_piece(struct ufs_transfer *t)
     return ufs_piece_new(t->there.left > 0 && t->there.left < n ? (uint32_t)t->there.left : n);
 }
 
-/* Copies received bytes into pieces. The last piece of a body is published with the end of the transfer. */
+/* Copies received bytes into download buffers. The last buffer of a body is delivered together with the end of the
+ * transfer. */
 static bool append_to_pieces(struct ufs_transfer *t, const char *p, size_t n)
 {
     for (uint32_t step; n; p += step, n -= step) {
@@ -169,7 +171,8 @@ static int on_rewind(void *user, curl_off_t offset, int origin)
     struct ufs_transfer *t = user;
     if (offset != 0 || origin != SEEK_SET)
         return CURL_SEEKFUNC_FAIL;
-    t->sendings -= t->sendings && t->sent && t->sent < t->send_bytes; /* no server executes half a request */
+    /* A partly sent request does not count: no server executes it. */
+    t->sendings -= t->sendings && t->sent && t->sent < t->send_bytes;
     t->sent = 0;
     return CURL_SEEKFUNC_OK;
 }
@@ -183,9 +186,9 @@ static int on_trace(CURL *easy, curl_infotype type, const char *p, size_t n, voi
     return 0;
 }
 
-/* Ends a transfer on its store loop. t stays valid: the home loop holds a reference until it learns of the end, or
- * else a pending order holds one. */
-static void end(struct ufs_transfer *t, CURLcode code)
+/* Ends a transfer on the thread that runs libcurl. t stays valid afterwards: the owning loop holds a reference until it
+ * learns of the end, or else a posted order_job holds one. */
+static void end_transfer(struct ufs_transfer *t, CURLcode code)
 {
     char *to = NULL;
     if (code == CURLE_WRITE_ERROR && is_error_text_full(t))
@@ -206,7 +209,7 @@ static void on_ended(CURL *easy, CURLcode code)
 {
     struct ufs_transfer *t = NULL;
     curl_easy_getinfo(easy, CURLINFO_PRIVATE, (char **)&t);
-    end(t, code);
+    end_transfer(t, code);
 }
 
 static CURLcode start_or_resume(struct ufs_transfer *t)
@@ -231,7 +234,7 @@ static void run_orders(struct loop_job *job)
     pthread_mutex_unlock(&t->lock);
     const CURLcode code = !t->easy ? CURLE_OK : cancelled ? CURLE_ABORTED_BY_CALLBACK : start_or_resume(t);
     if (code != CURLE_OK)
-        end(t, code);
+        end_transfer(t, code);
     unref(t);
 }
 
@@ -310,8 +313,8 @@ void ufs_transfer_count_sendings(struct ufs_transfer *t, const char *method)
     curl_easy_setopt(t->easy, CURLOPT_VERBOSE, 1L);
 }
 
-/* Counts the descriptors of a transfer. A transfer has a connection, and the first on each loop also needs the
- * descriptors of libcurl. */
+/* Adds a transfer (by = 1) to the descriptor budget, or removes one (by = -1). Each has a connection, and the first on
+ * each loop also needs libcurl's own descriptors. */
 static void count_transfer(struct ufs_connections *c, uint32_t loop_index, int by)
 {
     unsigned *transfers = &c->transfers[loop_index];

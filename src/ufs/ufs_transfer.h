@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One HTTP request on one connection. Its home loop controls it. A store loop (io/loop_group.h) runs libcurl and TLS,
- * and copies the bytes.
+ * Runs one HTTP request to a store on another thread. The *home loop*, which owns the ufs, controls the request. A
+ * *store loop* (io/loop_group.h) runs libcurl and TLS, and copies the bytes.
  *
  *      home loop ── orders: begin, bytes to send, resume, cancel ──► store loop
  *                ◄── news: pieces, bytes are wanted, the end ───────
@@ -18,8 +18,9 @@
 #include "ufs/ufs_piece.h"
 
 struct transfer_news {
-    struct list pieces; /* pieces of a 2xx body; the receiver offers them to t->flow, or frees them */
-    bool wants; /* The transfer needs ufs_transfer_feed() from wants_at on, and no longer uses the previous window. */
+    struct list pieces; /* buffers with a 2xx response's body; the receiver offers them to t->flow, or frees them */
+    /* It needs the request's body from wants_at on (ufs_transfer_feed()), and is done with the last bytes. */
+    bool wants;
     uint64_t wants_at;
     bool ended;
 };
@@ -35,16 +36,17 @@ struct ufs_transfer {
     struct curl_slist *headers;
     uint64_t send_bytes;
     uint32_t piece_bytes;
-    bool begins_small; /* the first piece of a large body does not wait until it is full */
+    bool begins_small; /* pass on the first bytes of a large response early, in a small buffer */
     void (*on_news)(struct ufs_transfer *t, struct transfer_news *news);
     void *user;
-    bool reuses_certificates; /* a note of the caller: the transfer reuses parsed certificates */
+    bool reuses_certificates; /* only for the caller's use: libcurl uses its cached CA certificates */
 
     struct ufs_flow flow;
     uint64_t began_ns;
     _Atomic uint64_t responded_ns; /* 0: no response has begun */
 
-    /* These fields are valid from the first piece on, or at the end of the transfer. */
+    /* The fields below are valid once the first bytes of the response's body have arrived, or the transfer has
+     * ended. */
     struct buf head; /* the header lines of the last response */
     long status;
 
@@ -101,7 +103,8 @@ int ufs_transfer_start(struct ufs_transfer *t, struct ufs_connections *c);
 void ufs_transfer_feed(struct ufs_transfer *t, struct transfer_window window);
 /* Makes the transfer end soon. */
 void ufs_transfer_cancel(struct ufs_transfer *t);
-/* Cancels the transfer and suppresses its news. A started transfer that sends a body must have ended. Accepts NULL. */
+/* Cancels and releases the transfer, without any further callback. A started transfer that sends a body must have
+ * ended. Accepts NULL. */
 void ufs_transfer_drop(struct ufs_transfer *t);
 
 /* Makes the transfer count how often its request is sent. Call this before the start. libcurl repeats a request by

@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "ufs/ufs_text.h"
 
-#define PAUSED_MAX 4 /* listings that can be resumed */
+#define PAUSED_MAX 4 /* the most listings that are kept in memory between two pages */
 #define PAUSED_MS  60000
 
 /* The position of a listing. */
@@ -26,7 +26,7 @@ struct walk {
     struct ufs_paused place;
     uint32_t max, given;
     uint64_t patience_ns; /* the time limit for each directory; 0: none */
-    bool flat;            /* emulates a bucket's recursive listing, which has markers and no directories */
+    bool flat;            /* emulates a bucket's recursive listing, which has marker objects and no directories */
     bool cancelled;
 };
 
@@ -129,7 +129,8 @@ void ufs_tree_forget(struct ufs *u)
     free(take(u->paused));
 }
 
-/* Saves the position in place of the oldest paused listing. Without memory, the directories are read again. */
+/* Keeps a listing's position and directories for the call that fetches its next page. Replaces the oldest kept listing.
+ * Without memory nothing is kept, and that call reads the directories again. */
 static void pause_walk(struct walk *w)
 {
     struct ufs *u = w->op->ufs;
@@ -255,7 +256,7 @@ static void continue_walk(struct io_op *io, int result)
 static void on_read(struct ufs_op *read)
 {
     struct walk *w = container_of(read, struct walk, read);
-    /* A subdirectory may have been deleted during the walk. */
+    /* A subdirectory that was deleted during the walk counts as empty. */
     int r = read->result == -ENOENT && w->place.level->up ? 0 : read->result;
     w->op->transient = read->transient;
     if (r < 0)
@@ -263,7 +264,7 @@ static void on_read(struct ufs_op *read)
     continue_walk(&w->io, r);
 }
 
-static int nothing(void *arg)
+static int no_work(void *arg)
 {
     return 0;
 }
@@ -292,7 +293,7 @@ void ufs_tree_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct 
     op->cancel = cancel;
     take_paused(u, &w->place);
     if (w->place.level)
-        io_work(u->loop, &w->io, nothing, w, continue_walk);
+        io_work(u->loop, &w->io, no_work, w, continue_walk);
     else
         enter_directory(w, prefix);
 }

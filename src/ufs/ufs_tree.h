@@ -6,7 +6,7 @@
 
 #include "ufs/ufs_impl.h"
 
-/* A directory being listed. ops->read_level fills and sorts it, on any thread. */
+/* One directory (level) of a listing, with all its entries. ops->read_level fills and sorts it, on any thread. */
 struct ufs_level {
     struct ufs_level *up;
     const struct ufs_op *read; /* the operation that fills the level; new entries count as its progress. May be NULL */
@@ -14,15 +14,15 @@ struct ufs_level {
     struct ufs_entry *entries; /* the entries own their texts. One of type 0 is left out */
     size_t count, capacity, at;
     uint64_t count_max; /* see ufs_cursor.level_max */
-    bool keeps_marker;  /* the directory's own empty object is an entry, as in a flat listing */
+    bool keeps_marker;  /* list the directory's own marker object too, as a recursive listing of a bucket does */
 };
 
 /* Copies name, entry->target and entry->xattrs. Errors: -ENOMEM. */
 int ufs_level_add(struct ufs_level *l, struct text name, const struct ufs_entry *entry);
-/* Replaces an entry of a level by `with`, which has the same key but another type, target or xattrs. Copies the texts.
- * Errors: -ENOMEM. */
+/* Replaces an entry of a listed directory by `with`, which has the same key but another type, target or xattrs. Copies
+ * the texts. Errors: -ENOMEM. */
 int ufs_level_amend(struct ufs_entry *e, const struct ufs_entry *with);
-/* Changes an entry of a level from a file into a directory. */
+/* Changes an entry of a listed directory from a file into a directory. */
 void ufs_entry_make_directory(struct ufs_entry *e);
 /* Sorts by key and drops repeated names. */
 void ufs_level_sort(struct ufs_level *l);

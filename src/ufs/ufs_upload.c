@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The uploader (ufs_upload.h). Its steps:
+ * Uploads or copies one object, in one request or as a resumable multipart upload (ufs_upload.h). Its steps:
  *
  *      small:   PUT or COPY
  *      large:   stat the key -> BEGIN -> parts -> stat the base -> COMPLETE
  *                    ^                     ^
  *      resumed:      +- gone, refused - LIST_PARTS
  *
- * Parts carry a CRC32 in place of an MD5 if the object has 64 MiB or more, and its parts have at most 16 MiB.
- * Before the parts of the first large object, one byte with a wrong CRC takes the place of a part. That tests the store.
- * The CRC follows its part as a trailer, so a worker sends a new file while it reads it, and holds 1 MiB of each part.
- * A worker recognises the parts that it has sent by a hash that it keeps in memory. Other parts need an ETag that is their MD5.
+ * Parts carry a CRC32 in place of an MD5 if the object has 64 MiB or more, and its parts have at most 16 MiB. To test
+ * that the store checks CRCs, the first large upload begins with a part of one byte and a wrong CRC. The CRC follows
+ * its part as a trailer, so a worker sends a new file while it reads it, and holds 1 MiB of each part. A worker
+ * recognises the parts that it has sent by a hash that it keeps in memory. Other parts need an ETag that is their MD5.
  *
- * The first stat saves an upload that the condition would refuse, or that an earlier run has completed. The second one is for
- * stores that copy parts without checking their source. If the key takes no parts, the uploader drops
- * those that other programs have left there. If that does not help, the object goes like a small one.
+ * The stat of the key avoids an upload that the condition would refuse, or that an earlier run has completed. The stat
+ * of the base is for stores that copy parts without checking their source. If the store refuses parts for the key, the
+ * uploader drops those that other programs have left there. If that does not help, it sends the object in one request.
  *
  * Files above part_size (16 MiB) are uploaded in parts of that size. Files above 156 GiB get larger parts.
  */
@@ -40,12 +40,13 @@
 #define WHOLE_COPY_MAX (256ull << 20) /* a larger object is copied in parts, which run in parallel and are faster */
 #define COPY_MAX       (5ull << 30)   /* S3 copies no more in one request */
 #define CRC_BYTES_MIN  (64ull << 20) /* for a smaller object, the MD5 costs less than testing the store's CRC support */
-/* The most bytes of the CRC test, since a store that does not know trailers keeps them as content. */
+/* The largest size that the one-byte part of the CRC test can have in the store. A store that does not know trailers
+ * keeps them as content. */
 #define TEST_BYTES_MAX 64u
 #define ABORT_MS       5000
 #define RESTARTS_MAX   2
 
-/* Carries one request at a time. Steps other than parts use the first slot. */
+/* Runs one request of an upload at a time. Each part in flight has a slot, and the other steps use the first one. */
 struct slot {
     struct ufs_op op;
     struct ufs_upload_run *run;
@@ -65,13 +66,13 @@ struct ufs_upload_run {
     uint64_t tag, part_bytes;
     uint64_t segment_bytes; /* the size of the base's segments (ufs_segments.h); 0: the base is one object */
     struct ufs_part *parts; /* a part with the etag "" is not in the store yet */
-    struct buf doubted;     /* uint32_t: indexes of parts that wait to be compared */
+    struct buf doubted;     /* uint32_t: indexes of parts in the store that must still be compared with the source */
     uint32_t next, restarts;
     bool may_copy, stays_open;
     bool in_one_request, clears_key; /* the fallbacks after the store has refused parts with -CV_NO_PARTS */
     bool cancelled;
     bool resumes;  /* continues an upload that the store has listed */
-    bool inherits; /* the object inherits from the base, even if the store will not copy its bytes */
+    bool inherits; /* the object inherits the base's metadata, even without a server-side copy */
     int result;    /* the first failure */
     unsigned slot_count, busy;
     struct slot slots[];
@@ -125,7 +126,8 @@ static void slot_send(struct slot *l, enum ufs_write_kind kind, void (*done)(str
         .atomic = up->atomic,
         .same_content = run->inherits && !up->source && up->size == run->base.identity.size,
         .of_anybody = run->clears_key && run->result == 0,
-        .may_fail = kind == UFS_WRITE_ABORT && run->result == 0, /* the upload begins again */
+        /* This abort only precedes a new upload, which can do without it. */
+        .may_fail = kind == UFS_WRITE_ABORT && run->result == 0,
         .tag = run->tag,
         .attributes = up->attributes,
         .previous = up->previous,
@@ -151,7 +153,7 @@ static void slot_send(struct slot *l, enum ufs_write_kind kind, void (*done)(str
     char segment[UFS_SEGMENT_KEY_SIZE];
     if (run->segment_bytes && kind == UFS_WRITE_PART_COPY) {
         w.from.key = ufs_segment_key(run->base.key, w.offset / run->segment_bytes, segment);
-        w.offset %= run->segment_bytes; /* a bucket places a part by its number */
+        w.offset %= run->segment_bytes; /* the offset within the segment; a bucket places a part by its number */
     }
     l->hash = 0;
     slot_write(l, &w, done);
@@ -195,16 +197,16 @@ static void note_failure(struct ufs_upload_run *run, int result, const char *mes
     }
 }
 
-static bool goes_without_parts(struct ufs_upload_run *run);
+static bool fall_back_from_parts(struct ufs_upload_run *run);
 
 /* Called after a step, with no request in flight. Returns true if this or an earlier step has failed. The upload then
  * ends or restarts. */
-static bool gives_up(struct ufs_upload_run *run, int result, const char *message)
+static bool handle_step_failure(struct ufs_upload_run *run, int result, const char *message)
 {
     note_failure(run, result, message);
     if (run->result == 0)
         return false;
-    if (goes_without_parts(run))
+    if (fall_back_from_parts(run))
         return true;
     if (*run->up->upload_id && !run->stays_open && !ufs_newest(run->op.ufs)->closing)
         slot_send(run->slots, UFS_WRITE_ABORT, on_aborted);
@@ -219,7 +221,7 @@ static void succeed(struct ufs_upload_run *run, const struct ufs_op *last)
     up->identity = last->entry.identity;
     up->parts_done = up->parts;
     up->upload_id[0] = '\0';
-    if (run->result < 0 || *last->message) /* a cancellation came too late, or there is a remark */
+    if (run->result < 0 || *last->message) /* clear the error of a late cancellation, or pass on the store's remark */
         memcpy(run->op.message, last->message, sizeof(last->message));
     ufs_finish(&run->op, 0);
 }
@@ -231,26 +233,27 @@ static bool is_refusal(int result)
     return result == -EACCES || result == -EOPNOTSUPP || result == -CV_UFS_FAILED || result == -CV_BAD_MESSAGE;
 }
 
-static void on_spoiled_aborted(struct ufs_op *op)
+static void on_aborted_for_restart(struct ufs_op *op)
 {
-    if (!gives_up(run_of(op), is_refusal(op->result) ? 0 : op->result, op->message))
+    if (!handle_step_failure(run_of(op), is_refusal(op->result) ? 0 : op->result, op->message))
         restart_upload(run_of(op));
 }
 
-/* S3 never completes an upload that has lost a race at its end, so the upload restarts. */
+/* Handles the response to COMPLETE. If the upload has lost a race with another write, S3 will never complete it, so it
+ * is aborted and begun again. */
 static void on_completed(struct ufs_op *op)
 {
     struct ufs_upload_run *run = run_of(op);
     if (op->result == 0)
         succeed(run, op);
     else if (op->result == -CV_UPLOAD_GONE && run->parts && run->result == 0 && run->restarts++ < RESTARTS_MAX)
-        slot_send(run->slots, UFS_WRITE_ABORT, on_spoiled_aborted);
+        slot_send(run->slots, UFS_WRITE_ABORT, on_aborted_for_restart);
     else
-        gives_up(run, op->result, op->message);
+        handle_step_failure(run, op->result, op->message);
 }
 
-/* Returns whether the base must be checked before COMPLETE. If the base is the key itself, the condition of COMPLETE
- * guards it, and also recognises our earlier success. */
+/* Returns whether we must check before COMPLETE that the copied base object is unchanged. If the base is the key
+ * itself, the condition of COMPLETE does that, and also recognises our earlier success. */
 static bool base_needs_stat(const struct ufs_upload_run *run)
 {
     const struct ufs_upload *up = run->up;
@@ -265,7 +268,7 @@ static void on_base_stat(struct ufs_op *op)
     int r = op->result;
     if (r == -ENOENT || (r == 0 && !ufs_identity_equal(&op->entry.identity, &run->base.identity)))
         r = -CV_SOURCE_CHANGED;
-    if (!gives_up(run, r, op->message))
+    if (!handle_step_failure(run, r, op->message))
         slot_send(run->slots, UFS_WRITE_COMPLETE, on_completed);
 }
 
@@ -273,14 +276,14 @@ static void stat_key(struct ufs_upload_run *run, struct ufs *u, struct text key,
 {
     u = ufs_newest(u);
     run->slots->op.deadline_ns = deadline_of(run);
-    run->slots->op.seek = UFS_SEEK_OBJECT; /* a directory of that name would cost a LIST, and change nothing */
-    if (!gives_up(run, u->closing ? -ECANCELED : 0, ""))
+    run->slots->op.seek = UFS_SEEK_OBJECT; /* do not look for a directory: that costs a LIST, and changes nothing */
+    if (!handle_step_failure(run, u->closing ? -ECANCELED : 0, ""))
         ufs_stat(u, &run->slots->op, key, done);
 }
 
 /* ---- parts ---- */
 
-static bool store_has(const struct ufs_upload_run *run, uint64_t offset, uint64_t n)
+static bool store_can_copy(const struct ufs_upload_run *run, uint64_t offset, uint64_t n)
 {
     struct ufs_upload *up = run->up;
     offset += up->base_offset;
@@ -319,8 +322,8 @@ static struct ufs_part *next_to_compare(struct ufs_upload_run *run)
     return &run->parts[index];
 }
 
-/* Returns the next part to send or compare. Parts are compared while the missing ones are sent. A share compares
- * first, since it ends at a difference. */
+/* Returns the next part to send or compare. A resumed upload compares the store's parts while it sends the missing
+ * ones. An upload of one range (share_bytes) compares first, since it fails at a difference. */
 static struct ufs_part *next_part(struct ufs_upload_run *run)
 {
     const struct ufs_upload *up = run->up;
@@ -388,8 +391,8 @@ static void slot_compare(struct slot *l)
     ufs_body_load(&l->compared, 0, on_compared, l);
 }
 
-/* Returns how many parts this upload may have in flight. The uploads to a store share its connections. They get only
- * half of them if readers cannot exceed the limit. */
+/* Returns how many parts this upload may have in flight. The uploads to a store divide its connections among them. If
+ * the limit of connections is strict, they get only half, which leaves the rest to readers. */
 static unsigned parts_allowed(const struct ufs_upload_run *run)
 {
     const struct ufs *u = ufs_newest(run->op.ufs);
@@ -418,18 +421,18 @@ static void send_parts(struct ufs_upload_run *run)
             slot_compare(l);
             continue;
         }
-        l->copies = store_has(run, (l->part->number - 1) * run->part_bytes, l->part->size);
+        l->copies = store_can_copy(run, (l->part->number - 1) * run->part_bytes, l->part->size);
         slot_send(l, l->copies ? UFS_WRITE_PART_COPY : UFS_WRITE_PART, on_part);
     }
     if (run->busy)
         return;
     if (run->result == -CV_UPLOAD_GONE && run->resumes &&
-        !run->cancelled) { /* SeaweedFS lists a lost upload as empty */
+        !run->cancelled) { /* begin anew: SeaweedFS lists a lost upload as empty, and only the parts fail */
         run->result = 0;
         run->op.message[0] = '\0';
         return restart_upload(run);
     }
-    if (gives_up(run, 0, ""))
+    if (handle_step_failure(run, 0, ""))
         return;
     if (run->up->share_bytes)
         ufs_finish(&run->op, 0);
@@ -479,13 +482,13 @@ static void plan_parts(struct ufs_upload_run *run)
 
 static void on_crc_tested(struct ufs_op *op)
 {
-    if (!gives_up(run_of(op), op->result, op->message))
+    if (!handle_step_failure(run_of(op), op->result, op->message))
         send_parts(run_of(op));
 }
 
-/* Returns the part number for the CRC test. The test takes the number of a part that we send afterwards, since some
- * stores demand that COMPLETE names all parts. It has another size than that part, so a resumed upload does not keep
- * it. 0: no test. */
+/* Returns the part number under which to send a wrong CRC, to test whether the store checks CRCs; 0: no test. It is the
+ * number of a part that we send afterwards, since some stores demand that COMPLETE names all parts. The test has
+ * another size than that part, so a resumed upload does not keep it. */
 static uint32_t number_for_test(const struct ufs_upload_run *run)
 {
     if (check_of(run) != UFS_PART_CRC || run->part_bytes > bound(ufs_window) ||
@@ -493,7 +496,7 @@ static uint32_t number_for_test(const struct ufs_upload_run *run)
         return 0;
     for (const struct ufs_part *part = run->parts; part < run->parts + run->up->parts; part++)
         if (is_in_share(run, part) && !*part->etag && part->size > TEST_BYTES_MAX &&
-            !store_has(run, (part->number - 1) * run->part_bytes, part->size))
+            !store_can_copy(run, (part->number - 1) * run->part_bytes, part->size))
             return part->number;
     return 0;
 }
@@ -515,7 +518,7 @@ static void on_begun(struct ufs_op *op)
     struct ufs_upload_run *run = run_of(op);
     if (op->result == 0 && run->up->begun)
         run->up->begun(run->up);
-    if (gives_up(run, op->result, op->message))
+    if (handle_step_failure(run, op->result, op->message))
         return;
     memcpy(run->op.message, op->message, sizeof(op->message));
     test_and_send_parts(run);
@@ -526,7 +529,7 @@ static void on_key_stat(struct ufs_op *op)
     struct ufs_upload_run *run = run_of(op);
     struct ufs_upload *up = run->up;
     const struct ufs_identity *found = op->result == 0 && op->entry.type != UFS_DIRECTORY ? &op->entry.identity : NULL;
-    if (gives_up(run, op->result == -ENOENT ? 0 : op->result, op->message))
+    if (handle_step_failure(run, op->result == -ENOENT ? 0 : op->result, op->message))
         return;
     if (ufs_expected(up->expect, found)) {
         slot_send(run->slots, UFS_WRITE_BEGIN, on_begun);
@@ -561,7 +564,8 @@ static int take_part(struct ufs_op *op, const struct ufs_part *part)
     struct ufs_upload_run *run = run_of(op);
     struct ufs_upload *up = run->up;
     struct ufs_part *planned = part->number >= 1 && part->number <= up->parts ? &run->parts[part->number - 1] : NULL;
-    /* After a change of part_size, a full part of the old size may look like the short last one. */
+    /* Do not trust the last part unless an earlier one has matched. After a change of part_size, a full part of the old
+     * size may look like the short last one. */
     bool doubtful = part->number == up->parts && up->parts_done == 0 && !up->compare;
     if (!planned || doubtful || planned->size != part->size || *planned->etag || !*part->etag)
         return 0;
@@ -579,9 +583,9 @@ static void on_parts_listed(struct ufs_op *op)
     if (may_begin && op->result == -CV_UPLOAD_GONE) {
         restart_upload(run);
     } else if (may_begin && is_refusal(op->result) &&
-               op->result != -CV_UFS_FAILED) { /* -CV_UFS_FAILED may be transient */
-        slot_send(run->slots, UFS_WRITE_ABORT, on_spoiled_aborted);
-    } else if (!gives_up(run, op->result, op->message)) {
+               op->result != -CV_UFS_FAILED) { /* may be transient, so it is no reason to begin anew */
+        slot_send(run->slots, UFS_WRITE_ABORT, on_aborted_for_restart);
+    } else if (!handle_step_failure(run, op->result, op->message)) {
         run->resumes = may_begin;
         test_and_send_parts(run);
     }
@@ -615,7 +619,7 @@ static void on_whole(struct ufs_op *op)
 
 static void on_probed(struct ufs_op *op)
 {
-    if (!gives_up(run_of(op), op->result, op->message))
+    if (!handle_step_failure(run_of(op), op->result, op->message))
         send_bytes(run_of(op));
 }
 
@@ -647,14 +651,14 @@ static void send_bytes(struct ufs_upload_run *run)
 static void send_or_copy(struct ufs_upload_run *run, bool may_copy_whole)
 {
     const uint64_t size = run->up->size;
-    run->slots->copies = may_copy_whole && size == run->base.identity.size && store_has(run, 0, size);
+    run->slots->copies = may_copy_whole && size == run->base.identity.size && store_can_copy(run, 0, size);
     if (run->slots->copies)
         slot_send(run->slots, UFS_WRITE_COPY, on_whole);
     else
         send_bytes(run);
 }
 
-static bool goes_without_parts(struct ufs_upload_run *run)
+static bool fall_back_from_parts(struct ufs_upload_run *run)
 {
     struct ufs_upload *up = run->up;
     const bool may_clear = !run->clears_key && (!up->expect || ufs_is_absent(up->expect));
@@ -665,7 +669,7 @@ static bool goes_without_parts(struct ufs_upload_run *run)
     run->op.message[0] = '\0';
     if (may_clear) {
         run->clears_key = true;
-        slot_send(run->slots, UFS_WRITE_ABORT, on_spoiled_aborted);
+        slot_send(run->slots, UFS_WRITE_ABORT, on_aborted_for_restart);
         return true;
     }
     run->in_one_request = true;
@@ -688,7 +692,7 @@ static void start(struct loop_job *job)
     struct ufs_upload_run *run = container_of(job, struct ufs_upload_run, start);
     const struct ufs_upload *up = run->up;
     uint64_t copy_max = run->op.ufs->abilities & UFS_CAN_COPY_PARTS ? WHOLE_COPY_MAX : COPY_MAX;
-    if (gives_up(run, up->size > UFS_OBJECT_MAX ? -EFBIG : 0, "an object holds 5 TiB at most"))
+    if (handle_step_failure(run, up->size > UFS_OBJECT_MAX ? -EFBIG : 0, "an object holds 5 TiB at most"))
         return;
     send_or_copy(run, !up->in_parts && !*up->upload_id && !up->share_bytes &&
                           (up->size <= (up->part_bytes ?: copy_max) || sets_only_metadata(run)));

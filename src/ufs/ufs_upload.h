@@ -36,11 +36,12 @@ struct ufs_upload {
     bool (*unchanged)(struct ufs_upload *up, uint64_t offset, uint64_t n);
     const struct object_part_sums *sums; /* a checksum for each part, or NULL. Only without a base */
     uint64_t part_bytes;                 /* 0: ufs_upload_part_bytes() */
-    bool in_parts;                       /* use parts even if one request is enough; that gives another ETag */
-    bool never_copies;                   /* the bytes of base go through this process */
-    unsigned parallel;                   /* parts at once; 0: 4 to 64, as the store's other uploads leave connections */
-    struct ufs_watch *watch;             /* the watch for all requests of the upload; may be NULL */
-    uint32_t patience_ms;                /* the time for each request with its retries; 0: eight attempts */
+    bool in_parts;                       /* use a multipart upload even for a small object; that gives another ETag */
+    /* Send the bytes of `base` through this process, never by a server-side copy. */
+    bool never_copies;
+    unsigned parallel;       /* parts at once; 0: 4 to 64, as the store's other uploads leave connections */
+    struct ufs_watch *watch; /* the watch for all requests of the upload; may be NULL */
+    uint32_t patience_ms;    /* the time for each request with its retries; 0: eight attempts */
 
     /* The id of an upload to resume. Given an id, the uploader keeps the parts that the store has: the caller
      * promises that content and size are the same. If the store has forgotten the id, or refuses to list its parts,
@@ -49,9 +50,9 @@ struct ufs_upload {
     /* Parts that the store is known to have, so it need not list them. The uploader sets known_count to 0. */
     const struct ufs_part *known;
     size_t known_count;
-    /* Set this source if the content of a resumed upload may have changed. It has the same bytes as `source`. A part
-     * is then kept only if its ETag is their MD5. With a share, only the last part is compared, and a difference
-     * gives -CV_SOURCE_CHANGED. */
+    /* Set this second source, with the same bytes as `source`, if the content of a resumed upload may have changed. A
+     * part in the store is then kept only if its ETag is the MD5 of those bytes. With share_bytes set, only the last
+     * part is compared, and a difference gives -CV_SOURCE_CHANGED. */
     struct ufs_source *compare;
     /* Hashes of sent parts, which are compared without an MD5; new parts are added. May be NULL. */
     struct ufs_sent *sent;
@@ -59,8 +60,9 @@ struct ufs_upload {
      * stays open, and the caller resumes or aborts it (UFS_WRITE_ABORT) if upload_id is not "". Otherwise the uploader
      * aborts it. */
     void (*begun)(struct ufs_upload *up);
-    /* For hosts that share an upload_id: send only the parts that begin in this range, and do not complete. A last run without
-     * a share sends the missing parts and completes. share_bytes 0: no share. */
+    /* The range of the object (its *share*) that this run uploads, so that several runs or hosts can work on one
+     * upload_id. A run with a share sends only the parts that begin in the range, and does not complete the upload. A
+     * last run without one sends the missing parts and completes. share_bytes 0: no share. */
     uint64_t share_offset, share_bytes;
     void (*progress)(struct ufs_upload *up); /* called after each part; may be NULL */
     /* Called for each part, also a resumed one; may be NULL. */
@@ -73,7 +75,8 @@ struct ufs_upload {
     int result;
     char message[400];
     struct ufs_identity identity;
-    bool in_doubt; /* the store may still execute a request later (ufs_write.h); parts do not count. Never reset */
+    /* A request got no clear response, so the store may still execute it. Parts do not count. Never reset. */
+    bool in_doubt;
 
     struct ufs_upload_run *run; /* private */
 };
@@ -81,8 +84,9 @@ struct ufs_upload {
 /* Starts the upload. done runs exactly once, later, on the loop. */
 void ufs_upload_start(struct ufs *u, struct ufs_upload *up, void (*done)(struct ufs_upload *up));
 
-/* Notifies the upload that the source has grown to `size`. A share that covers the whole source then also sends the new
- * parts, and up->size grows. The call has no effect while no part is in flight, or after a short part. */
+/* Notifies the upload that the source has grown to `size`. If share_offset and share_bytes cover the whole source, the
+ * upload also sends the new parts, and up->size grows. The call has no effect while no part is in flight, or after a
+ * short part. */
 void ufs_upload_grow(struct ufs_upload *up, uint64_t size);
 
 /* Cancels the upload. done runs with -ECANCELED, unless the upload finishes first. */

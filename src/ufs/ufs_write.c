@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Starts writes, and runs the probe: a few writes to a hidden key that test our permissions and the store's conditions. */
+/* Starts writes to a store. Also runs UFS_WRITE_PROBE: a few writes to a hidden key that test our permissions, and
+ * which conditional writes the store enforces. */
 #include "ufs/ufs_write.h"
 
 #include <inttypes.h>
@@ -31,7 +32,7 @@ struct probe {
     unsigned at, enforced;
     bool cancelled, written;
     char key[sizeof(UFS_HIDDEN) + 32];
-    /* For the probe of an upload in parts. */
+    /* The fields below are for the test of whether a multipart upload enforces its condition. */
     const struct ufs_identity *expect;
     int result;
     struct ufs_memory_source memory;

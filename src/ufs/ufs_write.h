@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Changes to an under file system, one step each. To write or copy a whole object of any size, use ufs_upload.h.
+ * Writes to a store in single steps: put, copy, delete, rename, and the steps of a multipart upload. To write or copy a
+ * whole object of any size, use ufs_upload.h.
  *
  *      ufs_write(u, &op, &(struct ufs_write){.kind = UFS_WRITE_DELETE, .key = key, .expect = &identity}, done);
  *
@@ -11,10 +12,10 @@
  * a change between the two requests goes unnoticed. An ETag without size and time is enough. With `atomic` that
  * check is not enough: if the store does not enforce the condition, the result is -CV_NO_CONDITIONS.
  *
- * Lost responses. The store keeps the write's `tag` with the object. A write whose condition fails because the key
- * already holds its tag and size has succeeded. So a caller that gives the same tag may repeat a write after a crash.
- * After a failure other than -CV_STALE_IDENTITY, or a cancellation, the write may still have happened: ufs_stat() shows
- * that in entry.tag and entry.unfinished.
+ * Lost responses. Each write has a `tag`, an idempotency token that the store keeps with the object. A write whose
+ * condition fails because the key already holds its tag and size has succeeded. So a caller that gives the same tag may
+ * repeat a write after a crash. After a failure other than -CV_STALE_IDENTITY, or a cancellation, the write may still
+ * have happened: ufs_stat() shows that in entry.tag and entry.unfinished.
  *
  * Inheritance. A write changes only what it names. Everything else comes from the *previous* object, which is the source of a copy,
  * or else the one at `previous`: a bucket's headers, metadata, encryption, storage class, tags and ACL; a file's ACL and xattrs.
@@ -34,7 +35,8 @@
 #define UFS_UPLOAD_ID_MAX 1024 /* bytes of an upload's id, with its final zero */
 #define UFS_PARTS_MAX     10000
 
-#define UFS_PROBE_LEFT "a test object may be left" /* begins the message of a probe that could not clean up */
+/* Begins the message of a UFS_WRITE_PROBE that could not delete its object. */
+#define UFS_PROBE_LEFT "a test object may be left"
 
 extern const struct ufs_identity ufs_absent; /* all zero: the condition that the key holds no object */
 
@@ -57,11 +59,12 @@ struct ufs_attributes {
         *xattrs;
     unsigned xattr_count;
     unsigned unchanged;  /* bits of enum ufs_attribute that nobody has set, so the previous object's values stay */
-    bool removes_xattrs; /* the previous object's "user.*" attributes that xattrs lacks do not stay */
+    bool removes_xattrs; /* remove those "user.*" attributes of the previous object that `xattrs` lacks */
     struct text xattr_changes; /* unless empty, only these xattrs are set or removed (base/xattr_changes.h). Borrowed */
-    struct text description; /* the new object's headers; it then inherits only a file's rights. Borrowed until done */
-    bool new_content;        /* the description was given for other bytes, so its encoding may be wrong */
-    bool foreign; /* the description is from another service, whose classes, KMS keys and ACLs mean nothing here */
+    /* The new object's headers. If set, only a file's owners and ACL are inherited. Borrowed until done. */
+    struct text description;
+    bool new_content; /* `description` was set for earlier content, so its Content-Encoding may be wrong */
+    bool foreign;     /* the headers are from another service, whose classes, KMS keys and ACLs mean nothing here */
 };
 
 struct ufs_part {
@@ -104,14 +107,15 @@ enum ufs_write_kind {
     UFS_WRITE_KINDS
 };
 
-/* How a bucket checks a part. All but the first need UFS_MAY_CHECK_CRC. */
+/* The checksum by which a bucket verifies an uploaded part. The two kinds with a CRC need UFS_MAY_CHECK_CRC. */
 enum ufs_part_check {
     UFS_PART_MD5,
-    UFS_PART_CRC,       /* if the store is known to check CRCs, else by MD5. At COMPLETE: parts may have had one */
-    UFS_PART_WRONG_CRC, /* tests the store: the response sets UFS_CHECKS_CRC, or clears UFS_MAY_CHECK_CRC */
+    /* A CRC if the store is known to check those, else an MD5. At COMPLETE: parts may have had a CRC. */
+    UFS_PART_CRC,
+    UFS_PART_WRONG_CRC, /* a deliberately wrong CRC. The response sets UFS_CHECKS_CRC, or clears UFS_MAY_CHECK_CRC */
 };
 
-/* An object to copy or rename. -CV_SOURCE_CHANGED: it was deleted or has changed. */
+/* The source object of a copy or rename. The write fails with -CV_SOURCE_CHANGED if it was deleted or has changed. */
 struct ufs_from {
     /* The source's store; NULL: the one that is written, or else one of ufs_same_store(). Used only during the call. */
     struct ufs *ufs;
@@ -126,19 +130,21 @@ struct ufs_write {
     enum ufs_write_kind kind;
     struct text key;
     const struct ufs_identity *expect;
-    uint64_t tag; /* names this content with these attributes, and no other; 0: a random one */
+    uint64_t tag; /* the idempotency token; use it only for this content and these attributes. 0: a random one */
     bool atomic;
     bool same_content; /* the new object has exactly the bytes of `from` */
     bool replaces;     /* MKDIR: an existing directory first loses its ACL and "user." attributes, as if it were new */
     bool of_anybody;   /* ABORT, after -CV_NO_PARTS: also drop the parts that other programs have left at the key */
-    bool may_fail;     /* ABORT: the upload can continue without the abort, which so gets few attempts if declined */
+    bool may_fail;     /* ABORT: the caller can do without it, so give up early if the store declines */
     struct ufs_attributes attributes;
     struct ufs_source *source;
     uint64_t offset, size; /* `offset` applies both to the object and to the source */
     struct ufs_from from;
     struct text previous; /* PUT, MKDIR, BEGIN, COMPLETE: the key to inherit from, which may be `key`; empty: none */
     struct buf *ret_description;
-    bool *in_doubt; /* becomes true if the store may execute a request later, also after a success. May be NULL */
+    /* Set to true if a request had no clear response, so the store may execute it later, even after a success. May be
+     * NULL. */
+    bool *in_doubt;
     struct text upload_id;
     char *ret_upload_id; /* receives the upload's id, up to UFS_UPLOAD_ID_MAX bytes */
     uint32_t number;
@@ -168,8 +174,9 @@ enum ufs_ability {
     UFS_GUARDS_COPY = 1024,  /* the store enforces both kinds of conditions for a copy, too */
     UFS_CAN_TAG = 2048,
     UFS_SETS_METADATA = 1 << 24,     /* a COPY onto itself without a description moves no bytes, whatever the size */
-    UFS_PARTS_ARE_OBJECTS = 1 << 25, /* parts are ordinary objects to the store, so it never drops them */
-    UFS_MAY_CHECK_FIRST = 1 << 15,   /* exclusive=look: a check of the key replaces UFS_GUARDS_ABSENT */
+    UFS_PARTS_ARE_OBJECTS = 1 << 25, /* parts are ordinary objects, so the store never expires abandoned ones */
+    /* exclusive=look: the user accepts our check of the key in place of UFS_GUARDS_ABSENT. */
+    UFS_MAY_CHECK_FIRST = 1 << 15,
     UFS_GUARDS_DELETE = 1 << 16,
     UFS_GUARDS_PARTS_ABSENT = 1 << 17, /* UFS_GUARDS_ABSENT is known to hold at COMPLETE, too */
     UFS_GUARDS_PARTS_MATCH = 1 << 18,

@@ -53,8 +53,9 @@ static const struct bucket_code codes[] = {
     {"DirectoryIsNotEmpty", -ENOTEMPTY},
     {"DirectoryNotEmpty", -ENOTEMPTY},
     {"PathConflict", -ENOTDIR},
-    {"CannotVerifyCopySource", -EOPNOTSUPP}, /* for example behind a firewall: we then send the bytes ourselves */
-    {"APINotImplemented", -EOPNOTSUPP},      /* from the emulator Azurite */
+    /* For example behind a firewall; we then upload the bytes instead of copying. */
+    {"CannotVerifyCopySource", -EOPNOTSUPP},
+    {"APINotImplemented", -EOPNOTSUPP}, /* from the emulator Azurite */
     {0},
 };
 
@@ -123,7 +124,8 @@ static void header(struct bucket_job *j, struct text name, struct text value)
     }
 }
 
-/* Translates the response for a folder: the folder "a" appears as the marker "a/", and not as an object "a". */
+/* Makes the response for an Azure folder "a" look like that for the directory marker "a/" of S3, and not for an object
+ * "a". */
 static void translate_folder(struct bucket_job *j)
 {
     const char *key = bucket_request_key(j);
@@ -152,7 +154,8 @@ static bool on_response(struct bucket_job *j)
     if (strcmp(j->code, "CannotVerifyCopySource") == 0 &&
         (web_is_passing(q) || (*of_source && strstr("ServerBusy OperationTimedOut InternalError", of_source))))
         snprintf(j->code, sizeof(j->code), "ServerBusy");
-    /* An inferred tier follows the account's, so it is not inherited. Neither is the archive tier. */
+    /* Remove the access tier that a new blob must not inherit: one that is only the account's default (inferred), or
+     * the archive tier. */
     if (strcmp(bucket_headers_value(&j->seen, INFERRED), "true") == 0 ||
         (j->call && !bucket_translate(tiers, bucket_headers_value(&j->seen, BUCKET_CLASS))))
         bucket_headers_remove(&j->seen, BUCKET_CLASS);
@@ -246,5 +249,5 @@ const struct bucket_dialect azure_dialect = {
     .describes_at_end = true,
     .lists_start_key = true,
     .lists_metadata = true,
-    .lists_no_history = true, /* Azure does not report when a blob was deleted */
+    .lists_no_history = true, /* Azure does not report when a blob was deleted, so past states cannot be listed */
 };

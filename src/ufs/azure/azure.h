@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The dialect of Azure Blob Storage ("Azure Blob Storage REST API").
+ * Translates the bucket driver's requests (bucket.h) for Azure Blob Storage ("Azure Blob Storage REST API"). Its files:
  *
  *      azure_folders.c   begins operations, once it is known how the account keeps directories
  *      azure.c           opens a container; responses and errors
@@ -27,7 +27,7 @@ struct azure {
     struct bucket bucket;
     uint8_t key[KEYS_KEY_MAX]; /* the account key, decoded */
     size_t key_n;
-    bool knows_folders; /* the value of bucket.has_folders is final */
+    bool knows_folders; /* we know whether the account has folders, so bucket.has_folders is final */
     bool refuses_tags;  /* the service has refused a request with tags */
 };
 
@@ -36,7 +36,7 @@ static inline struct azure *azure_of(const struct bucket_job *j)
     return container_of(bucket_of(j), struct azure, bucket);
 }
 
-/* Returns whether this key names a folder, which is the blob without the final '/'. */
+/* Returns whether this directory key stands for an Azure folder. A folder is a blob whose name lacks the final '/'. */
 static inline bool azure_is_folder_key(const struct bucket_job *j, const char *key)
 {
     return (bucket_of(j)->has_folders || j->requests_folder) && *key && key[strlen(key) - 1] == '/';
@@ -65,9 +65,11 @@ int azure_request(struct bucket_write *x);
 int azure_written(struct bucket_write *x, int result);
 bool azure_follows_up(struct bucket_write *x);
 
-/* Adds to the request the rights that x->description has. */
+/* Adds the owner, group and ACL from x->description to the request as a metadata entry, so that a later attempt can
+ * still set them. */
 void azure_rights_record(struct bucket_write *x);
-/* After a HEAD of an unfinished blob: x->description gets its metadata, and those recorded rights that it lacks. */
+/* Call this after a HEAD of a blob whose owner, group or ACL may not be set yet. x->description gets the blob's
+ * metadata, and those of the recorded rights that the blob still lacks. */
 void azure_rights_recall(struct bucket_write *x);
 /* azure_rights_fetch_parent() requests the ACL of the parent folder. After the response, azure_rights_of_child()
  * prints the ACL that a new folder gets there. */
@@ -82,6 +84,7 @@ uint64_t azure_time_ns(const char *date); /* parses an HTTP date; 0: invalid */
 void azure_list_query(const struct bucket_job *j, struct buf *query);
 int azure_read_page(struct bucket_job *j, struct text document, struct bucket_page *p);
 
-/* Fills in the parameters that connection_string stands for. Errors of both: -EINVAL with a message; -ENOMEM. */
+/* azure_take_connection_string() fills in the parameters that connection_string stands for. azure_open_keys() sets up
+ * the credentials. Errors of both: -EINVAL with a message; -ENOMEM. */
 int azure_take_connection_string(struct ufs *u, char *message, size_t size);
 int azure_open_keys(struct ufs *u, struct azure *a, char *message, size_t size);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds a request to Azure: "Authorize with Shared Key", and for the source of a copy "Create a service SAS". */
+/* Builds and signs a request to Azure, by Microsoft's "Authorize with Shared Key". The source of a copy is signed by
+ * "Create a service SAS". */
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -48,7 +49,7 @@ static void print_headers(struct bucket_job *j, struct buf *text)
     struct ufs_http_request *q = &j->http;
     char name[256];
     ufs_print(text, "\n\n%.0" PRIu64 "\n",
-              q->before.n + (q->body ? q->body->size : 0)); /* a length of 0 has no digit */
+              q->before.n + (q->body ? q->body->size : 0)); /* Azure signs a length of 0 as an empty text */
     for (size_t i = 0; i < array_size(standard); i++)
         ufs_print(text, "%s\n", bucket_headers_value(&j->headers, standard[i]));
     bucket_request_point(j);

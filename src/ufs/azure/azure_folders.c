@@ -11,11 +11,11 @@
 #include "base/log.h"
 #include "ufs/azure/azure.h"
 
-/* An operation that waits for the query of the account's kind. */
-struct question {
+/* An operation that waits until we know whether the account has a hierarchical namespace. */
+struct account_query {
     struct ufs_op *op, request;
     struct bucket_call call;
-    void (*resume)(const struct question *q);
+    void (*resume)(const struct account_query *q);
     struct buf key, after;
     uint32_t max;
     bool recursive, cancelled;
@@ -26,8 +26,8 @@ static void release(struct bucket_call *call)
     buf_fini(&call->query);
 }
 
-/* Handles the response to the query of the account's kind. Not all credentials may query the account. Then the first
- * listing shows its kind. */
+/* Handles the response to the query of whether the account has a hierarchical namespace. If our credentials may not
+ * query the account, the first listing shows that instead. */
 static void on_account(struct bucket_job *j)
 {
     if (j->http.result < 0 || web_is_passing(&j->http)) {
@@ -41,7 +41,7 @@ static void on_account(struct bucket_job *j)
 
 static void on_query_done(struct ufs_op *request)
 {
-    struct question *q = container_of(request, struct question, request);
+    struct account_query *q = container_of(request, struct account_query, request);
     struct ufs_op *op = q->op;
     ufs_catch_up(op);
     op->cancel = bucket_cancel;
@@ -60,20 +60,21 @@ static void on_query_done(struct ufs_op *request)
 
 static void cancel(struct ufs_op *op)
 {
-    struct question *q = op->state;
+    struct account_query *q = op->state;
     q->cancelled = true;
     bucket_cancel(&q->request);
 }
 
-/* Starts the query. Returns NULL if the account's kind is known already. */
-static struct question *new_account_query(struct ufs_op *op, struct text key, void (*resume)(const struct question *q))
+/* Starts to query whether the account has a hierarchical namespace. Returns NULL if that is known already. */
+static struct account_query *new_account_query(struct ufs_op *op, struct text key,
+                                               void (*resume)(const struct account_query *q))
 {
     if (((const struct azure *)op->ufs->impl)->knows_folders)
         return NULL;
-    struct question *q = malloc(sizeof(*q));
+    struct account_query *q = malloc(sizeof(*q));
     if (!q)
         log_fatal(-ENOMEM, "ask %s", op->ufs->uri);
-    *q = (struct question){
+    *q = (struct account_query){
         .op = op,
         .request.deadline_ns = op->deadline_ns,
         .request.watch = op->watch,
@@ -96,7 +97,7 @@ static bool is_marker(struct text key)
     return key.n && key.p[key.n - 1] == '/';
 }
 
-static void resume_stat(const struct question *q)
+static void resume_stat(const struct account_query *q)
 {
     azure_stat(q->op->ufs, q->op, ufs_text(&q->key));
 }
@@ -107,15 +108,16 @@ void azure_stat(struct ufs *u, struct ufs_op *op, struct text key)
         bucket_stat(u, op, key);
 }
 
-static void resume_list(const struct question *q)
+static void resume_list(const struct account_query *q)
 {
     azure_list(q->op->ufs, q->op, ufs_text(&q->key), ufs_text(&q->after), q->max, q->recursive);
 }
 
-/* One request is enough for a caller that wants only the first name, or one flat page (and heeds op->unordered). */
+/* With folders, a listing normally reads and sorts whole directories. One request is enough for a caller that wants
+ * only the first name, or only one page of a recursive listing. That caller must heed op->unordered. */
 void azure_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct text after, uint32_t max, bool recursive)
 {
-    struct question *q = new_account_query(op, prefix, resume_list);
+    struct account_query *q = new_account_query(op, prefix, resume_list);
     const bool one_request = recursive ? op->one_page : max == 1 && !after.n;
     if (q) {
         ufs_print(&q->after, TEXT_FMT, (int)after.n, after.p ?: "");
@@ -128,7 +130,7 @@ void azure_list(struct ufs *u, struct ufs_op *op, struct text prefix, struct tex
     }
 }
 
-static void resume_write(const struct question *q)
+static void resume_write(const struct account_query *q)
 {
     azure_write(q->op->ufs, q->op);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Azure credentials: connection strings, account keys, SAS, and tokens of Microsoft Entra ID (azure.h). */
+/* Parses and fetches Azure's credentials: connection strings, account keys, SAS, and tokens of Microsoft Entra ID
+ * (azure.h). */
 #include <errno.h>
 #include <inttypes.h>
 #include <openssl/pem.h>

@@ -7,7 +7,8 @@
 #include "base/error.h"
 #include "ufs/azure/azure.h"
 
-/* Signing needs the parameters in ascending order of name. Only metadata distinguishes a folder from an empty blob. */
+/* Builds the query of List Blobs, with its parameters in ascending order for signing. It includes the metadata, which
+ * alone distinguishes a folder from an empty blob. */
 void azure_list_query(const struct bucket_job *j, struct buf *query)
 {
     ufs_print(query, "comp=list");
@@ -18,7 +19,8 @@ void azure_list_query(const struct bucket_job *j, struct buf *query)
     ufs_print_field(query, "prefix", j->key);
     ufs_print_field(query, "restype", "container");
     struct buf start cleanup(buf_fini) = {0};
-    if (j->after && !j->token) /* "a/" may stand for the folder "a", and "a.txt" lies between the two */
+    /* Start before a final '/': "a/" may be the folder "a", and "a.txt" sorts between the two. */
+    if (j->after && !j->token)
         ufs_print(&start, "%.*s", (int)strlen(j->after) - (j->after[strlen(j->after) - 1] == '/'), j->after);
     ufs_print_field(query, "startFrom", ufs_string(&start));
 }
@@ -68,7 +70,7 @@ static void take_property(struct reader *rd, const char *name, const struct xml_
     }
 }
 
-/* Adds a blob or prefix to the page. A folder is shown as a marker would be. */
+/* Adds a blob or prefix to the page. A folder "a" is listed like the directory marker "a/". */
 static int take_entry(struct reader *rd, bool prefix)
 {
     if (!rd->name.n)
@@ -107,7 +109,7 @@ static int take_element(void *arg, const struct xml_end *e)
     return 0;
 }
 
-/* A folder with content is listed twice, as a blob and as a prefix. This drops the duplicate. */
+/* Drops the duplicates from a sorted page. Azure lists a folder with content twice, as a blob and as a prefix. */
 static void drop_folders(struct bucket_page *p)
 {
     size_t n = 0;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * In a hierarchical namespace, a new file or folder gets the owner, group and ACL of the previous one. Put Blob cannot set them, and it
- * may replace the only blob that has them. So it records them in the new blob's metadata, where a later attempt finds them:
+ * Gives a new file or folder in Azure's hierarchical namespace the owner, group and ACL (the *rights*) of the previous
+ * one. Put Blob cannot set them, and it may replace the only blob that has them. So the write records them in the new
+ * blob's metadata, where a later attempt finds them:
  *
  *      write, with "OWNER;GROUP;ACL" -> HEAD -> set the rights that differ -> remove the record
  */
@@ -11,7 +12,7 @@
 #define DEFAULT   "default:"
 #define USUAL_ACL "user::rwx,group::r-x,other::---" /* the default ACL of a folder: 0777 with the umask 0027 */
 
-/* After refusals, the rights are given up in this order. */
+/* The headers that set a blob's rights. Each refusal drops the first remaining one, but never the ACL. */
 static const char *const rights[] = {AZURE_OWNER, AZURE_GROUP, AZURE_ACL};
 
 void azure_rights_record(struct bucket_write *x)
@@ -21,7 +22,8 @@ void azure_rights_record(struct bucket_write *x)
         return;
     bucket_headers_add(&x->call.headers, AZURE_META AZURE_RIGHTS ": %s;%s;%s", bucket_headers_value(d, AZURE_OWNER),
                        bucket_headers_value(d, AZURE_GROUP), bucket_headers_value(d, AZURE_ACL));
-    if (!*bucket_headers_value(d, BUCKET_META "cv-write")) /* the metadata was full, but the record needs its tag */
+    /* Add the write's tag even if the metadata was full: a retry needs it. */
+    if (!*bucket_headers_value(d, BUCKET_META "cv-write"))
         bucket_headers_add(&x->call.headers, AZURE_META "cv_write: %016llx", (unsigned long long)x->w->tag);
 }
 
@@ -66,8 +68,8 @@ void azure_rights_request(struct bucket_write *x)
             bucket_headers_add(&c->headers, "%s", line);
 }
 
-/* Handles the response to setting a blob's rights. Only a superuser can change the owner, and an owner can choose
- * only among their own groups. So after a refusal we request less, but always the ACL. */
+/* Handles the response to setting a blob's owner, group and ACL. Only a superuser can change the owner, and an owner
+ * can choose only among their own groups. So after a refusal we retry without the owner, and then without the group. */
 int azure_rights_written(struct bucket_write *x, int result)
 {
     const struct bucket_job *j = x->job;
@@ -105,7 +107,7 @@ static void print_defaults(const char *of_parent, const char *scope, struct buf 
     }
 }
 
-/* The umask counts only where the parent has no default ACL. */
+/* Prints the ACL of a new folder: the parent's default ACL, or else the mode that Azure's umask gives. */
 void azure_rights_of_child(const struct bucket_write *x, struct buf *acl)
 {
     const char *of_parent = bucket_headers_value(&x->job->seen, AZURE_ACL);

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The requests of writes to Azure.
+ * Builds the requests that write to Azure, and interprets their responses.
  *
- * An upload in parts is a set of uncommitted blocks whose ids begin with its own: "HEX:SCOPE", since each block must name the encryption
- * scope. No request begins it. The service drops such blocks at the blob's next write or delete, or after a week.
- * Until then it refuses blocks whose ids have another length, and each tool has its own.
- * It lists only the ids and sizes of blocks. So an id also has the block's MD5, which serves as the part's ETag, and its number.
+ * A multipart upload is a set of uncommitted blocks, and no request begins it. The upload's id is "HEX:SCOPE", since
+ * each block must name the encryption scope. The ids of its blocks begin with HEX. The service drops such blocks at the
+ * blob's next write or delete, or after a week. Until then it refuses blocks whose ids have another length, and each
+ * tool has its own length. It lists only the ids and sizes of blocks. So a block's id also has its MD5, which serves as
+ * the part's ETag, and its number.
  *
  * Copies use Put Blob From URL, which is atomic. Copy Blob would show an empty blob while it runs.
  *
@@ -38,7 +39,8 @@ static bool is_ascii(const char *s)
     return !*s;
 }
 
-/* Adds a metadata entry. A name must be an identifier of C#, and unique in any case. */
+/* Adds a metadata entry to the request. Returns false if Azure cannot store it: a name must be a C# identifier, and
+ * unique without regard to case. */
 static bool add_entry(struct bucket_headers *h, const char *entry)
 {
     const size_t n = strspn(entry, UFS_ALPHANUMERIC "_");
@@ -69,7 +71,7 @@ static bool add_tags(struct bucket_write *x, const char *tags)
     return true;
 }
 
-/* Adds a line of a description to the request. Returns false if a blob cannot hold the line. */
+/* Adds one of the object's headers, which has S3's name, to the request. Returns false if a blob cannot hold it. */
 static bool add_line(struct bucket_write *x, const char *line, bool only_metadata)
 {
     struct bucket_headers *h = &x->call.headers;
@@ -96,7 +98,7 @@ static void add_description(struct bucket_write *x, bool only_metadata)
     for (const char *line = NULL; (line = bucket_headers_next(&x->description, line));)
         if (!add_line(x, line, only_metadata))
             ufs_change_drop(x->job->op->change, line);
-    if (!only_metadata) /* the service computes no MD5 for a list of blocks */
+    if (!only_metadata) /* set the MD5 ourselves: the service computes none for a list of blocks */
         bucket_headers_set(&x->call.headers, "x-ms-blob-content-md5", bucket_headers_value(&x->inherited, BUCKET_MD5));
 }
 
@@ -158,7 +160,8 @@ struct blocks {
     const struct ufs_write *w;
     struct ufs_part *read;                    /* the block that is being parsed; NULL: it belongs to another upload */
     struct ufs_part parts[UFS_PARTS_MAX + 1]; /* indexed by the part's number */
-    bool repeated[UFS_PARTS_MAX + 1];         /* the block was sent with different bytes, in an unknown order */
+    /* The part was uploaded with different contents, and the newest is not known. */
+    bool repeated[UFS_PARTS_MAX + 1];
 };
 
 static int take_block(void *arg, const struct xml_end *e)
@@ -194,9 +197,9 @@ static int emit_blocks(struct bucket_write *x)
 
 /* ---- aborts ---- */
 
-/* Builds the next request of an abort. Delete Blob also takes a blob that has only uncommitted blocks. Only a write
- * drops those of a committed one. That would change its ETag under its readers, and bill a new version. So those
- * blocks stay, and the abort says so. */
+/* Builds the next request of an abort. If the blob has only uncommitted blocks, Delete Blob removes them. If it also
+ * has committed content, only a write would drop them. That would change the ETag under the blob's readers, and bill a
+ * new version. So those blocks stay, and the abort's message says so. */
 static int request_abort(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
@@ -209,7 +212,7 @@ static int request_abort(struct bucket_write *x)
     } else if (x->step != DROP_BLOCKS) {
         c->kind = (struct bucket_kind_row){"GET", UFS_LIST};
         ufs_print(&c->query, "blocklisttype=%s&comp=blocklist", x->step == COUNT_BLOCKS ? "uncommitted" : "all");
-    } else { /* a blob that somebody has committed since the check fails this condition */
+    } else { /* the condition fails if somebody has committed the blob since our check */
         c->kind = (struct bucket_kind_row){"DELETE", UFS_DELETE};
         bucket_headers_add(&c->headers, "if-unmodified-since: Sat, 01 Jan 2000 00:00:00 GMT");
     }
@@ -271,7 +274,7 @@ static int abort_written(struct bucket_write *x, int result)
     return BUCKET_DONE;
 }
 
-/* ---- folders: the blob of that name may be a file, which must stay ---- */
+/* ---- creating and deleting folders: a file with the folder's name must not be replaced or deleted ---- */
 
 static bool is_of_folder(const struct bucket_write *x)
 {
@@ -321,7 +324,7 @@ static int folder_written(struct bucket_write *x, int result)
         return result;
     if (x->step == CHECK_PARENT) {
         azure_rights_of_child(x, &x->token);
-        x->step = CHECK_FOLDER; /* the check gets the folder's ETag */
+        x->step = CHECK_FOLDER; /* check the folder again, to get its ETag */
         return BUCKET_SEND;
     }
     if (x->step == CHECK_FOLDER && result == 0)
@@ -331,7 +334,7 @@ static int folder_written(struct bucket_write *x, int result)
     else if (x->step == FIRST && (result == -CV_STALE_IDENTITY || x->job->http.status == 409))
         x->step = CHECK_FOLDER;
     else if (result == -CV_STALE_IDENTITY && x->w->kind == UFS_WRITE_MKDIR)
-        return BUCKET_VERIFY; /* the cause is our own earlier attempt, or a later change by another program */
+        return BUCKET_VERIFY; /* our earlier attempt may have succeeded, or another program has changed it: check */
     else
         return result;
     return BUCKET_SEND;
@@ -356,7 +359,8 @@ static void request_blob(struct bucket_write *x)
         bucket_headers_add(&c->headers, "x-ms-copy-source-blob-properties: false");
 }
 
-/* Sets the blob's rights, and then rewrites its metadata without their record. */
+/* Builds the next request that finishes a write: first sets the blob's owner, group and ACL, and then removes the
+ * metadata entry that recorded them. */
 static void request_finish(struct bucket_write *x)
 {
     struct bucket_call *c = &x->call;
@@ -376,7 +380,7 @@ static void add_guards(struct bucket_write *x)
     struct bucket_headers *h = &x->call.headers;
     if (x->sends_condition && ufs_is_absent(w->expect))
         bucket_headers_add(h, "if-none-match: *");
-    else if (x->sends_condition) /* an ETag of another form would be a bad request */
+    else if (x->sends_condition) /* replace an ETag of another form, which would give 400, by one that never matches */
         bucket_headers_add(h, "if-match: \"%s\"", ufs_begins(w->expect->etag, "0x") ? w->expect->etag : "0x1");
     if (x->call.copies && w->from.identity && *w->from.identity->etag)
         bucket_headers_add(h, "x-ms-source-if-match: \"%s\"", w->from.identity->etag);
@@ -426,8 +430,8 @@ int azure_request(struct bucket_write *x)
     return BUCKET_SEND;
 }
 
-/* Returns whether a write needs further requests. Without a hierarchical namespace, a directory may have a folder of
- * Hadoop's beside its marker, and both must go. */
+/* Returns whether a write needs further requests. Without a hierarchical namespace, a directory may have both a marker
+ * "a/" and a folder blob "a" from Hadoop. A delete must remove both. */
 bool azure_follows_up(struct bucket_write *x)
 {
     struct bucket_job *j = x->job;

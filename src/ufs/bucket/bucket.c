@@ -17,7 +17,7 @@ void bucket_check(struct ufs *u, struct ufs_op *op)
     struct bucket_job *j = bucket_job_new(op, op->as_of_ns ? BUCKET_VERSIONING : BUCKET_CHECK, TEXT(""));
     if (op->as_of_ns && j->dialect->lists_no_history)
         return bucket_job_end_later(j, 0);
-    if (op->as_of_ns && bucket_of(j)->any_order) /* see bucket_page.needs_order */
+    if (op->as_of_ns && bucket_of(j)->any_order) /* versions can only be listed from a bucket that sorts its keys */
         return bucket_job_end_later(j, -EOPNOTSUPP);
     j->wants_names = true;
     bucket_job_send(j);
@@ -25,12 +25,13 @@ void bucket_check(struct ufs *u, struct ufs_op *op)
 
 void bucket_stat(struct ufs *u, struct ufs_op *op, struct text key)
 {
-    /* A HEAD without a key would address the bucket itself. */
+    /* For the root, use a listing, because a HEAD without a key would address the bucket itself. */
     bool root = key.n == 0;
     struct bucket_job *j = bucket_job_new(op, root ? BUCKET_CHECK : BUCKET_STAT, key);
     if (root && bucket_wants_entries(j))
         j->kind = BUCKET_STAT_LIST;
-    j->recursive = op->as_of_ns; /* for a past time, a listed prefix would not prove that a directory existed */
+    /* For a past time, look for a key: a listed prefix would not prove that the directory existed then. */
+    j->recursive = op->as_of_ns;
     if (!root && op->seek == UFS_SEEK_DIRECTORY)
         bucket_job_seek_directory(j);
     else
@@ -187,7 +188,7 @@ int bucket_open(struct ufs *u, const struct bucket_dialect *dialect, struct text
         return r;
     if (u->enforced & UFS_ENFORCES_PUT && (dialect->has_conditions || b->place.aws))
         u->abilities |= UFS_GUARDS_COPY;
-    b->no_tags |= b->place.aws; /* Amazon's HeadObject has x-amz-tagging-count */
+    b->no_tags |= b->place.aws; /* on AWS a HEAD counts the tags, so they are fetched only if there are any */
     if (unique_names)
         u->abilities |= UFS_UNIQUE_NAMES;
     if (dialect->lists_metadata)

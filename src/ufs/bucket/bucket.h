@@ -41,17 +41,17 @@ struct bucket {
     bool opaque_etags;
     bool append_only; /* the attachment parameter append_only */
     bool unpacks; /* The service decompresses gzip objects unless a request accepts gzip. A HEAD need not show that. */
-    bool canned_acls; /* see bucket_protection_note_canned_acl() */
+    bool canned_acls; /* the service has only canned ACLs, as OSS does */
     /* Properties of the service, known or learned from its responses. */
     bool has_folders;   /* a directory is an object without a final '/', so listings are not in the order of keys */
     bool any_order;     /* the attachment has the parameter order=any */
-    bool found_order;   /* a page had more sorted keys in a row than chance explains */
-    bool found_folders; /* another program has left folders beside the markers */
+    bool found_order;   /* a page had so many keys in ascending order that the service evidently sorts */
+    bool found_folders; /* another program has left folder blobs "a" where we write directory markers "a/" */
     bool first_version; /* the service has only version 1 of S3's listing API */
     bool needs_md5;     /* every body needs an MD5: the service encrypts with a KMS, or locks objects */
     bool refuses_md5;   /* the service refuses Content-MD5; the header with a CRC32 takes its place */
     bool bare_etags;    /* If-Match of a write must have no quotes */
-    bool no_tags;       /* objects have no tags except those that a HEAD counts */
+    bool no_tags;       /* no request for tags is needed unless a HEAD's tag count shows some */
     bool no_acls;       /* objects have no ACLs that need a separate request */
     /* The kinds of writes whose conditions the service refuses, a bit for each enum ufs_write_kind. */
     unsigned refuses_conditions;
@@ -72,7 +72,8 @@ struct bucket_dialect {
     /* Sets the place, the keys and the known properties of the service. b->name is the URI's authority. */
     int (*open)(struct ufs *u, struct bucket *b, char *message, size_t size);
 
-    /* Fills j->url and j->headers, and signs the request. j->http has method and body. Errors: -ENOMEM. */
+    /* Fills j->url and j->headers, and signs the request. The method and the body are already in j->http. Errors:
+     * -ENOMEM. */
     int (*build)(struct bucket_job *j);
     /* Receives a header of the response, and adds the object's properties to j->seen. */
     void (*header)(struct bucket_job *j, struct text name, struct text value);
@@ -84,9 +85,9 @@ struct bucket_dialect {
     const struct bucket_code *codes;
     const char *(*permission)(const struct bucket_job *j); /* returns the advice for a 401 or 403 */
 
-    /* Both return an enum bucket_next (bucket_write.h) or an error. request() fills x->call for a write's next request. */
+    /* Fills x->call with a write's next request. Returns an enum bucket_next (bucket_write.h) or an error. */
     int (*request)(struct bucket_write *x);
-    /* written() processes the response. */
+    /* Handles the response to a write's request. Returns an enum bucket_next or an error. */
     int (*written)(struct bucket_write *x, int result);
     /* Runs when a HEAD has found the write's result at the key. Returns true if further requests are due. May be NULL. */
     bool (*follows_up)(struct bucket_write *x);
@@ -99,10 +100,10 @@ struct bucket_dialect {
     const char *tags_query, *tags_element; /* NULL: objects have no tags */
     bool has_conditions;                   /* every service of this API enforces conditions as they are sent */
     bool copies_tags;                      /* a copy keeps the tags without a request */
-    bool describes_at_end;                 /* an upload in parts gets its description when it is completed */
+    bool describes_at_end;                 /* a multipart upload sends the object's headers with its COMPLETE */
     bool has_first_version;                /* the API also has version 1 of listings */
     bool lists_start_key;                  /* a listing begins with the key that it was given, not after it */
-    bool lists_metadata;                   /* read_page() calls bucket_page_describe() */
+    bool lists_metadata;                   /* listings include each object's metadata, so no HEAD is needed for it */
     bool lists_no_history;                 /* a listing has only the current version of each object */
     bool has_appends;                      /* an object may grow within one version */
     bool has_generations;                  /* j->generation identifies an object, not the ETag */

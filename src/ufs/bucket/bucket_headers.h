@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The headers of a request, or the description of an object (ufs_write.h). */
+/* Keeps a list of HTTP headers: those of a request to a bucket, or those that describe an object (ufs_write.h). */
 #pragma once
 
 #include "ufs/ufs_text.h"
@@ -13,7 +13,8 @@
 #define BUCKET_GRANT      "x-amz-grant-"
 #define BUCKET_CHECKSUM   "x-amz-checksum-"
 #define BUCKET_MD5        "cv-content-md5" /* the MD5 of a whole object, where the writer must set it */
-#define BUCKET_UNFINISHED "cv-unfinished"  /* the remaining steps of the object's write, in its dialect's terms */
+/* An internal header: the steps of the object's write that remain, in the dialect's own format. */
+#define BUCKET_UNFINISHED "cv-unfinished"
 
 /* Lines "name: value", a zero after each. */
 struct bucket_headers {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends the requests of a job, retries them, and interprets their responses (bucket_job.h). */
+/* Sends the requests of one operation on a bucket, retries them, and interprets their responses (bucket_job.h). */
 #include "ufs/bucket/bucket_job.h"
 
 #include <assert.h>
@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "attachment/object_growth.h"
 
-#define RESPONSE_MAX      (32u << 20) /* a page with the longest keys and the most metadata fits */
+#define RESPONSE_MAX      (32u << 20) /* the largest response that is buffered; a page of a listing always fits */
 #define OPTIONAL_ATTEMPTS 3
 
 /* ---- ending ---- */
@@ -54,8 +54,8 @@ void bucket_job_end_later(struct bucket_job *j, int result)
     loop_post(j->op->ufs->loop, &j->failure);
 }
 
-/* Returns whether the refusal blames the signature. A service that does not know a header may sign without it, and
- * blame the secret key. */
+/* Returns whether the service has refused the request's signature. The secret key may still be right: a service that
+ * does not know a header may leave it out of its own signature. */
 static bool blames_signature(const struct bucket_job *j)
 {
     return strcmp(j->code, "SignatureDoesNotMatch") == 0;
@@ -90,19 +90,19 @@ static bool worth_retrying(const struct bucket_job *j)
 }
 
 /* Returns whether the credentials may have caused the refusal. The response to a HEAD has no body that could say so. */
-static bool doubts_keys(const struct bucket_job *j)
+static bool may_be_bad_credentials(const struct bucket_job *j)
 {
     const struct ufs_http_request *q = &j->http;
     if (q->result < 0 || q->status < 400 || q->status > 403 || (j->call && j->call->anonymous))
         return false;
-    /* The fallback request will show whether the keys are bad. */
+    /* Do not blame the credentials for a declined optional request. Its fallback will show whether they are bad. */
     if (need_of(j) != BUCKET_NEEDED && bucket_job_is_declined(j))
         return false;
     return !*j->code || bucket_code_of(j)->flags & BUCKET_BAD_KEYS;
 }
 
-/* Given keys may have been replaced a moment ago, and then lost their rights. Returns true if the job waits for newer
- * parameters. */
+/* After a 403, asks for newer parameters if the credentials came from parameters. They may have been rotated a moment
+ * ago, and so lost their rights. Returns true if the job now waits. */
 static bool waits_for_newer_keys(struct bucket_job *j)
 {
     struct keyring *keys = &bucket_of(j)->keys;
@@ -161,7 +161,8 @@ static void use_generation_as_etag(struct bucket_job *j)
     j->http.weak_etag = false;
 }
 
-/* Returns whether the object was only appended to since op->version. A frozen data set names the store's own version id. */
+/* Returns whether the object was only appended to since op->version. That is a version of object_growth.h, or for a
+ * frozen attachment the store's own version id. */
 static bool has_only_grown(const struct bucket_job *j)
 {
     struct ufs_entry now = {.identity.mtime_ns = j->http.mtime_ns};
@@ -170,10 +171,10 @@ static bool has_only_grown(const struct bucket_job *j)
            strcmp(j->op->version, object_grows(text_of(j->op->version)) ? now.version : j->growth.version) == 0;
 }
 
-/* Checks that the body of this response is the stored content, from the requested byte on. A service that unpacks an
- * object ignores the range, weakens the ETag, and reports another size or none.
- * Errors: -CV_STALE_IDENTITY, -CV_UFS_FAILED, with q->error. */
-static int check_fit(struct bucket_job *j)
+/* Checks that the body of this response is the stored content, from the requested byte on. A service that decompresses
+ * an object ignores the range, weakens the ETag, and reports another size or none. Errors: -CV_STALE_IDENTITY,
+ * -CV_UFS_FAILED, with q->error. */
+static int check_body_matches(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
     int64_t size = q->status == 206 ? q->range_total : q->length;
@@ -186,7 +187,8 @@ static int check_fit(struct bucket_job *j)
         return -CV_STALE_IDENTITY;
     }
     j->misfit = true;
-    /* Some services replace the content before the ETag. For a moment, only the size shows the change. */
+    /* Another size means a changed object, even with the same ETag: some services replace the content a moment before
+     * the ETag. */
     if (other_size && !q->weak_etag) {
         snprintf(q->error, sizeof(q->error), "the object has another size than it had");
         return -CV_STALE_IDENTITY;
@@ -204,8 +206,9 @@ static int check_fit(struct bucket_job *j)
     return 0;
 }
 
-/* Repeats the request for the object as it is stored. Accepting gzip from the start would let proxies compress other
- * objects. */
+/* Repeats the request with "Accept-Encoding: gzip" if the service seems to have decompressed the object. It then sends
+ * the stored bytes. Accepting gzip from the start would let proxies compress other objects. Returns whether it
+ * repeats. */
 static bool request_as_stored(struct bucket_job *j)
 {
     const struct ufs_http_request *q = &j->http;
@@ -223,10 +226,10 @@ static int on_piece(struct ufs_http_request *q, const void *p, size_t n)
     struct ufs_op *op = j->op;
     op->ufs->counters.bytes_in += n;
     if (j->kind == BUCKET_STAT_RANGE)
-        return q->status == 206 ? 0 : -CV_CANCELLED; /* the whole object follows, but its headers are enough */
+        return q->status == 206 ? 0 : -CV_CANCELLED; /* skip the whole object of a 200: its headers are enough */
     if (j->kind != BUCKET_GET)
         return j->response.n + n > RESPONSE_MAX ? -CV_BAD_MESSAGE : buf_append(&j->response, p, n);
-    int r = j->range_seen ? 0 : check_fit(j);
+    int r = j->range_seen ? 0 : check_body_matches(j);
     if (r < 0)
         return r;
     j->range_seen = true;
@@ -278,9 +281,10 @@ static void forget_response(struct bucket_job *j)
     j->timed = j->is_folder = j->range_seen = j->misfit = j->lacks_result = false;
 }
 
-/* Moves the job to the newest parameters. Their store may not have learned yet that the account has folders, but the
- * job's earlier requests have relied on that. Returns false if the job cannot continue there. */
-static bool catch_up(struct bucket_job *j)
+/* Moves the job to the ufs with the newest parameters (ufs_replace()). That ufs also gets our knowledge that the
+ * account has folders, because the job's earlier requests have relied on it. Returns false if the job cannot continue
+ * there. */
+static bool move_to_newest_ufs(struct bucket_job *j)
 {
     const struct ufs *old = j->op->ufs;
     const struct bucket *before = bucket_of(j);
@@ -297,7 +301,7 @@ static bool catch_up(struct bucket_job *j)
 
 void bucket_job_send(struct bucket_job *j)
 {
-    const bool goes_on = catch_up(j);
+    const bool goes_on = move_to_newest_ufs(j);
     struct ufs *u = j->op->ufs;
     if (!goes_on) {
         snprintf(j->op->message, sizeof(j->op->message), "%.200s has changed its API meanwhile", u->uri);
@@ -318,7 +322,7 @@ void bucket_job_send(struct bucket_job *j)
     q->op = j->op;
     q->is_retry = j->attempts;
     q->moved_before = moved;
-    q->once |= j->kind == BUCKET_CHECK; /* a check tests the store, not an old connection */
+    q->once |= j->kind == BUCKET_CHECK; /* use a new connection, so that the check tests the store itself */
     q->priority = &j->op->priority;
     q->kind = j->call ? LINE_ONCE : j->kind == BUCKET_LIST ? LINE_LISTING : LINE_OBJECT;
     u->counters.requests[bucket_kind_of(j)->verb]++;
@@ -485,11 +489,11 @@ static int on_failure(struct bucket_job *j)
     if (j->op->as_of_ns && (q->status == 400 || q->status == 405 || q->status == 501))
         return -EOPNOTSUPP;
     if (j->kind == BUCKET_CHECK_OBJECT && (q->status == 404 || q->status == 403))
-        return found_nothing(j); /* keys that may only list get 403 for a missing object */
+        return found_nothing(j); /* credentials that may only list get 403 for a missing object */
     if (j->kind == BUCKET_STAT && j->op->attributes && q->status == 400)
         return -EACCES; /* for example, the object is encrypted with a key of its owner */
     if (j->kind == BUCKET_STAT_RANGE && q->status == 416 && q->range_total <= 0)
-        return 0; /* no byte 0, so the object is empty; the HEAD gave the rest */
+        return 0; /* the object has no byte 0, so it is empty; the HEAD gave the other attributes */
     switch (q->status) {
     case 404:
         if (bucket_kind_of(j)->verb == UFS_LIST)
@@ -507,9 +511,9 @@ static int on_failure(struct bucket_job *j)
     }
 }
 
-/* Checks that a successful response has its result. A service may send "200 OK" before it has done the work, and
- * then never send the result. */
-static void check_whole(struct bucket_job *j)
+/* Turns a "200 OK" that lacks the expected result document into a transient failure. A service may send the status
+ * before it has done the work, and then never send the result. */
+static void check_has_result(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
     if (j->call && j->call->last_tag && q->result == 0 && q->status / 100 == 2 &&
@@ -532,8 +536,8 @@ static void on_response(struct ufs_http_request *q)
         return;
     q->text = (struct buf){0};
     use_generation_as_etag(j);
-    check_whole(j);
-    web_note_doubt(j->op, q); /* the body of a "200 OK" may have changed its meaning */
+    check_has_result(j);
+    web_note_doubt(j->op, q); /* again, since the body may have turned a "200 OK" into a failure */
     if (request_as_stored(j))
         return;
     if (j->kind == BUCKET_GET && q->etag[0] && !j->if_match[0]) /* the rest must come from the same object */
@@ -542,12 +546,12 @@ static void on_response(struct ufs_http_request *q)
     bool ok = whole || (q->result == 0 && q->status / 100 == 2);
     if (q->status / 100 == 2)
         j->refusal[0] = '\0';
-    if (!doubts_keys(j))
+    if (!may_be_bad_credentials(j))
         j->keys.refusals = j->keys.attempts = 0;
     if (!ok && worth_retrying(j) && bucket_job_retry(j))
         return bucket_keep_refusal(j);
-    if (!ok && doubts_keys(j)) {
-        bucket_explain(j); /* explain now, because the response is gone when the keyring replies */
+    if (!ok && may_be_bad_credentials(j)) {
+        bucket_explain(j); /* write the message now: the response is gone when new credentials arrive */
         if (keyring_refused(&bucket_of(j)->keys, &j->keys))
             return;
     }
@@ -569,7 +573,7 @@ static void on_response(struct ufs_http_request *q)
     bucket_job_end(j, r < 0 ? r : 0);
 }
 
-/* Continues a listing whose page has got its times. */
+/* Continues a listing after the HEAD requests for its page's metadata have ended. */
 static void resume_listing(struct bucket_job *j)
 {
     int r = j->cancelled ? -ECANCELED : on_success(j);
@@ -579,7 +583,8 @@ static void resume_listing(struct bucket_job *j)
 
 /* ---- creating a job ---- */
 
-/* The job copies its inputs. If so small an allocation fails, the process cannot continue anyway. */
+/* Copies the key. Running out of memory is fatal here, since the process cannot continue without so small an
+ * allocation. */
 struct bucket_job *bucket_job_new(struct ufs_op *op, enum bucket_kind kind, struct text key)
 {
     struct bucket_job *j = calloc(1, sizeof(*j));

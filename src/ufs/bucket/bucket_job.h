@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A job runs one operation on a bucket as a series of requests: the pages of a listing, a LIST after a HEAD that found
- * nothing, or a GET of one byte after a HEAD without a size. A broken GET resumes at the byte that it had reached, on
- * the same object. A GET that returns more than the requested range is stopped. */
+/* Runs one operation on a bucket as a series of requests, called a *job*. Examples are the pages of a listing, a LIST
+ * after a HEAD that found nothing, or a GET of one byte after a HEAD without a size. A broken GET resumes at the byte
+ * that it had reached, on the same object. A GET that returns more than the requested range is stopped. */
 #pragma once
 
 #include "ufs/bucket/bucket.h"
@@ -29,10 +29,11 @@ const struct bucket_kind_row *bucket_kind_of(const struct bucket_job *j);
 enum bucket_need {
     BUCKET_NEEDED,   /* the write fails */
     BUCKET_OPTIONAL, /* a fallback exists, so a declined request gets few attempts */
-    BUCKET_TEST,     /* the request is a test, which gets few attempts whatever the failure */
+    BUCKET_TEST,     /* the request only tests a feature, and gets few attempts whatever the failure */
 };
 
-/* A request of a write. The job signs, sends and retries it, and the write interprets the response. */
+/* One HTTP request that belongs to a write. The bucket_job signs, sends and retries it, and the write interprets the
+ * response. */
 struct bucket_call {
     struct bucket_kind_row kind;
     const char *bucket, *key; /* NULL: those of the job. key "": the bucket itself */
@@ -44,9 +45,9 @@ struct bucket_call {
     enum bucket_need need;
     bool slow;
     bool anonymous;       /* sent without credentials */
-    bool copies;          /* the service reads the write's source */
+    bool copies;          /* a server-side copy: the service itself reads the source */
     const char *last_tag; /* the XML tag that a complete response has; NULL: the response has no document */
-    void (*again)(struct bucket_job *j); /* sends in place of a plain retry; may be NULL */
+    void (*again)(struct bucket_job *j); /* if not NULL, a retry calls this instead of resending the request */
     void (*on_response)(struct bucket_job *j);
     void (*release)(struct bucket_call *call); /* runs when the job ends */
 };
@@ -58,7 +59,8 @@ struct bucket_growth {
     char version[64]; /* the store's version id; "": it keeps no versions */
 };
 
-/* Sets e->version as attachment/object_growth.h says, if its old bytes are guaranteed. */
+/* Gives an append blob a version of attachment/object_growth.h, if we can be sure that its existing bytes do not change
+ * under that version. */
 struct bucket_job;
 void bucket_note_growth(const struct bucket_job *j, const struct bucket_growth *g, struct ufs_entry *e);
 
@@ -71,12 +73,13 @@ struct bucket_job {
     bool cancelled, in_flight, waiting;
     bool wants_names;    /* in a check: a key must exist below the prefix */
     bool redirected;     /* the job has followed a redirect to another region, which it does only once */
-    bool probes_reason;  /* a HEAD was refused without a reason, so a GET of one byte fetches it */
+    bool probes_reason;  /* a HEAD was refused, and has no error body, so a GET of one byte fetches the reason */
     int64_t object_size; /* in a GET: the size of the expected object; -1: any */
     bool range_seen;     /* the response's range was compared with the requested one */
-    bool accepts_gzip;   /* a response did not match the object, so the service may have unpacked it */
-    bool misfit;         /* the current response does not match the requested object */
-    bool lacks_result;   /* "200 OK" came without the call's last tag */
+    /* Accept gzip now: a response did not match the object, so the service may have decompressed it. */
+    bool accepts_gzip;
+    bool misfit;       /* the current response does not match the requested object */
+    bool lacks_result; /* a "200 OK" came without the XML tag call->last_tag, so it is incomplete */
     unsigned attempts;
     char refusal[200]; /* why the attempt before this one failed, with advice */
     struct keyring_waiter keys;
@@ -87,21 +90,22 @@ struct bucket_job {
     struct buf response;        /* the response's body, unless that is the object's content */
     char code[64], said[1024];  /* the error code and the message of the service's refusal */
     char generation[24];
-    bool is_folder;       /* the response describes a directory */
-    bool requests_folder; /* the marker "a/" stands for the folder "a", although the bucket has markers */
-    uint64_t patience_ns; /* the time from the job's start to its deadline */
+    bool is_folder; /* the response describes a directory */
+    /* Address the directory "a/" as the folder blob "a", although the bucket normally uses markers. */
+    bool requests_folder;
+    uint64_t patience_ns;                /* the time from the job's start to its deadline */
     struct bucket_headers headers, seen; /* the request's headers; the object's properties from the response */
     struct bucket_call *call;
     /* The state of a GET. */
     char if_match[80];     /* the ETag that the object must have; "": any */
     uint64_t offset, left; /* the range that remains to be read */
-    bool may_have_grown;   /* the object may have grown within op->version, so no If-Match is sent */
+    bool may_have_grown;   /* the object may have been appended to since op->version, so no If-Match is sent */
     struct bucket_growth growth;
     /* The state of a listing. */
     struct bucket_page page;
     struct ufs_level *level;        /* takes the entries in place of op->each; may be NULL */
-    struct bucket_times_run *times; /* fetches the times of the page's entries */
-    bool timed;                     /* the page's entries have their times, as far as those exist */
+    struct bucket_times_run *times; /* the HEAD requests that fetch the metadata of the page's entries */
+    bool timed;                     /* those HEAD requests are done for the current page */
     char *from;                     /* the listing begins after this key; NULL: at the start */
     char *after, *token;            /* the key after which the next page begins; the continuation token */
     uint32_t max, given;
@@ -126,7 +130,8 @@ static inline bool bucket_is_signed(const struct bucket_job *j)
 struct bucket_job *bucket_job_new(struct ufs_op *op, enum bucket_kind kind, struct text key);
 /* Builds and sends the job's next request. The operation ends after the last one. */
 void bucket_job_send(struct bucket_job *j);
-/* Continues a stat with a LIST that checks for keys below its key. Returns 1. */
+/* Continues a stat with a LIST, to see whether its key is a directory. Returns 1, which means that a request has
+ * started. */
 int bucket_job_seek_directory(struct bucket_job *j);
 /* Ends the operation and frees the job. No request may be in flight. */
 void bucket_job_end(struct bucket_job *j, int result);
@@ -153,9 +158,11 @@ bool bucket_wants_entries(const struct bucket_job *j);
 
 /* Writes the reason of a refusal and its remedy into the operation's message. */
 void bucket_explain(struct bucket_job *j);
-/* Appends the missing action to j->said. Alibaba names it in a separate XML element. */
+/* Appends the action that the policy has denied to the error message j->said. Alibaba names it in a separate XML
+ * element. */
 void bucket_note_denied_action(struct bucket_job *j, struct text document);
-/* Saves the explanation of a refusal. The deadline may end the next attempt, and a timeout alone would hide the cause. */
+/* Saves the explanation of a refusal before a retry. If the retry then runs into the deadline, the message can still
+ * name the real cause. */
 void bucket_keep_refusal(struct bucket_job *j);
 
 /* Returns the dialect's row for j->code, or an empty row if it has none. */
@@ -175,7 +182,8 @@ unsigned bucket_page_keys(const struct bucket_job *j);
 const char *bucket_request_bucket(const struct bucket_job *j);
 const char *bucket_request_version(const struct bucket_job *j); /* "": the current one */
 const char *bucket_request_key(const struct bucket_job *j);     /* "": the request is for the bucket itself */
-/* Adds the range and If-Match of a read, or the headers of a call, to j->headers. range: the name of that header. */
+/* Adds the range and If-Match of a read, or the headers of j->call, to j->headers. range: the name of the range
+ * header. */
 void bucket_request_headers(struct bucket_job *j, const char *range);
 /* Points j->http.headers at the lines of j->headers. */
 void bucket_request_point(struct bucket_job *j);

@@ -65,7 +65,7 @@ static const struct convention *convention_of(const char *line)
 }
 
 /* Returns the value of the entry with this meaning, or "". */
-static const char *recorded(const struct bucket_headers *seen, enum meaning meaning)
+static const char *metadata_value(const struct bucket_headers *seen, enum meaning meaning)
 {
     const struct convention *best = conventions + array_size(conventions);
     const char *value = "";
@@ -101,7 +101,7 @@ void bucket_meta_note(struct bucket_headers *seen, struct text name, struct text
     bool google = ufs_begins(lower, GOOGLE_META);
     bool protects = ufs_begins(lower, BUCKET_ENCRYPTION) || ufs_begins(lower, BUCKET_CLASS) ||
                     ufs_begins(lower, BUCKET_TAGS) || ufs_begins(lower, BUCKET_CHECKSUM);
-    seen->incomplete |= ufs_begins(lower, "x-amz-missing-meta"); /* S3 holds entries that are no valid headers */
+    seen->incomplete |= ufs_begins(lower, "x-amz-missing-meta"); /* S3 has left out metadata that is no valid header */
     if (!google && !ufs_begins(lower, BUCKET_META) && !(value.n && (protects || describes_content(lower))))
         return;
     if (name.n >= sizeof(lower) || seen->count >= SEEN_MAX)
@@ -187,7 +187,8 @@ static uint32_t mode_parse(const char *s)
 {
     char *end;
     unsigned long decimal = strtoul(s, NULL, 10), octal = strtoul(s, &end, 8);
-    if (*s != '0' && decimal == S3FS_SYMLINK) /* in octal, it would be a directory with the mode 1471 */
+    /* s3fs's decimal mode of a symlink, which in octal would be a directory with the mode 1471. */
+    if (*s != '0' && decimal == S3FS_SYMLINK)
         return S3FS_SYMLINK;
     if (!*end && has_type(octal))
         return (uint32_t)octal;
@@ -203,18 +204,18 @@ void bucket_meta_read(const struct bucket_headers *seen, struct ufs_entry *entry
     entry->unfinished = *bucket_headers_value(seen, BUCKET_UNFINISHED);
     entry->has_xattrs = *bucket_headers_value(seen, BUCKET_META "xattr");
     entry->metadata = (struct ufs_metadata){
-        .mode = mode_parse(recorded(seen, MODE)),
-        .uid = (uint32_t)strtoul(recorded(seen, UID), NULL, 10),
-        .gid = (uint32_t)strtoul(recorded(seen, GID), NULL, 10),
-        .mtime_ns = bucket_time_parse(text_of(recorded(seen, TIME))),
+        .mode = mode_parse(metadata_value(seen, MODE)),
+        .uid = (uint32_t)strtoul(metadata_value(seen, UID), NULL, 10),
+        .gid = (uint32_t)strtoul(metadata_value(seen, GID), NULL, 10),
+        .mtime_ns = bucket_time_parse(text_of(metadata_value(seen, TIME))),
     };
-    if (*bucket_meta_target(seen) || strcasecmp(recorded(seen, IS_SYMLINK), "true") == 0)
+    if (*bucket_meta_target(seen) || strcasecmp(metadata_value(seen, IS_SYMLINK), "true") == 0)
         entry->metadata.mode = S_IFLNK | ACCESSPERMS;
 }
 
 const char *bucket_meta_target(const struct bucket_headers *seen)
 {
-    return recorded(seen, TARGET);
+    return metadata_value(seen, TARGET);
 }
 
 /* Returns the next quoted text, with its escapes \u00XX resolved in place, or NULL at the end. */
@@ -267,7 +268,7 @@ bool bucket_meta_hides_md5(const struct bucket_headers *seen)
 /* ---- writing ---- */
 
 /* The metadata of a new object, while it is being built. */
-struct draft {
+struct new_metadata {
     struct bucket_headers *h;
     const struct bucket_headers *old;
     const struct ufs_write *w;
@@ -287,12 +288,12 @@ static size_t metadata_bytes(const struct bucket_headers *h, bool with_prefix)
     return n;
 }
 
-static bool has_space(const struct draft *d, const char *name, size_t value_bytes)
+static bool has_space(const struct new_metadata *d, const char *name, size_t value_bytes)
 {
     return metadata_bytes(d->h, true) + strlen(name) + value_bytes <= d->limit;
 }
 
-static bool add_xattr(struct draft *d, const struct ufs_xattr *x, bool inherited)
+static bool add_xattr(struct new_metadata *d, const struct ufs_xattr *x, bool inherited)
 {
     unsigned char value[2 * XATTR_READ_BYTES];
     struct buf pair cleanup(buf_fini) = {0};
@@ -316,7 +317,7 @@ static bool add_xattr(struct draft *d, const struct ufs_xattr *x, bool inherited
 
 static void inherit_xattr(void *arg, const struct ufs_xattr *x)
 {
-    struct draft *d = arg;
+    struct new_metadata *d = arg;
     const struct ufs_attributes *a = &d->w->attributes;
     for (unsigned i = 0; i < a->xattr_count; i++)
         if (text_equal(a->xattrs[i].name, x->name) && ufs_sets_xattr(a, x->name))
@@ -324,7 +325,7 @@ static void inherit_xattr(void *arg, const struct ufs_xattr *x)
     d->left_out += ufs_keeps_xattr(a, x->name) && !add_xattr(d, x, true);
 }
 
-static void write_xattrs(struct draft *d)
+static void write_xattrs(struct new_metadata *d)
 {
     const struct ufs_attributes *a = &d->w->attributes;
     if (*bucket_headers_value(d->h, BUCKET_META "xattr"))
@@ -359,7 +360,8 @@ static bool is_inherited(const char *line, const struct ufs_write *w, struct tex
     const char *value = strchr(line, ':') + strlen(": ");
     if (ufs_begins(line, BUCKET_META "cv-write:"))
         return false;
-    if (ufs_begins(line, BUCKET_META "md5chksum:")) /* rclone's checksum describes the old content */
+    /* Not inherited by new content, since rclone's checksum is of the old bytes. */
+    if (ufs_begins(line, BUCKET_META "md5chksum:"))
         return has_same_content(w);
     const struct convention *c = convention_of(line);
     switch (c ? c->meaning : NO_MEANING) {
@@ -373,16 +375,17 @@ static bool is_inherited(const char *line, const struct ufs_write *w, struct tex
     }
     if (ufs_begins(line, BUCKET_META "xattr:"))
         return a->unchanged & UFS_XATTRS || (!a->xattr_count && !a->removes_xattrs);
-    if (ufs_begins(line, "content-encoding:") && !has_same_content(w) && !w->from.key.n) /* all bytes are new */
+    /* All bytes are new, so the old encoding does not apply. */
+    if (ufs_begins(line, "content-encoding:") && !has_same_content(w) && !w->from.key.n)
         return strcmp(value, "gzip") == 0 && start.n >= 2 && memcmp(start.p, "\x1f\x8b", 2) == 0;
     if (ufs_begins(line, "content-type:") && strcmp(value, UNKNOWN_TYPE) == 0)
         return false; /* write_type() decides about the content type */
     return ufs_begins(line, BUCKET_META) || describes_content(line);
 }
 
-/* Adds the mode and the owners. Readers take mode, uid and gid together. An object without them gets none, unless a
- * program has set one. */
-static void write_mode_and_owners(struct draft *d)
+/* Adds the mode, uid and gid to the metadata, always together, as other tools expect. If the previous object had none,
+ * the new one gets none either, unless a program has set one of them. */
+static void write_mode_and_owners(struct new_metadata *d)
 {
     const struct ufs_attributes *a = &d->w->attributes;
     const unsigned all = UFS_MODE | UFS_UID | UFS_GID;
@@ -410,7 +413,7 @@ static void print_time(int64_t ns, bool rfc3339, char *out, size_t size)
     }
 }
 
-static void write_time(struct draft *d, bool needed)
+static void write_time(struct new_metadata *d, bool needed)
 {
     char text[48];
     print_time(store_time_ns(d->w->attributes.mtime_ns), d->rfc3339, text, sizeof(text));
@@ -419,9 +422,9 @@ static void write_time(struct draft *d, bool needed)
         bucket_headers_add(d->h, BUCKET_META "mtime: %s", text);
 }
 
-/* Adds the content type. Programs write a file under a temporary name first. So an object of ours without a type
- * gets one from its next name. */
-static void write_type(struct draft *d)
+/* Adds the content type, guessed from the key unless another program has set one. Programs often write a file under a
+ * temporary name first. So an object of ours without a type gets one when it is renamed. */
+static void write_type(struct new_metadata *d)
 {
     const struct ufs_write *w = d->w;
     bool foreign =
@@ -438,7 +441,7 @@ void bucket_meta_write(struct bucket_headers *h, struct ufs_change *c, const str
 {
     const struct ufs_write *w = &c->w;
     const bool allows_more = metadata_bytes(old, false) > rules->bytes && !rules->trims;
-    struct draft d = {h, old, w, .limit = allows_more ? SIZE_MAX : rules->bytes, .rfc3339 = rules->rfc3339};
+    struct new_metadata d = {h, old, w, .limit = allows_more ? SIZE_MAX : rules->bytes, .rfc3339 = rules->rfc3339};
     char tag[17];
     for (const char *line = NULL; (line = bucket_headers_next(old, line));) {
         if (!is_inherited(line, w, rules->start) || *bucket_headers_value(h, line))

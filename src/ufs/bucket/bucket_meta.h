@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The metadata of objects, as headers:
+ * Stores a file's time, mode, owners and xattrs in the metadata of its object, compatibly with rclone and s3fs, and
+ * reads them back. The headers are:
  *
  *      x-amz-meta-mtime        1700000000.250000000
  *      x-amz-meta-mode         0100644         rclone reads octal; s3fs does so after a leading zero
@@ -15,13 +16,13 @@
 #include "ufs/bucket/bucket_headers.h"
 #include "ufs/ufs_impl.h"
 
-/* Keeps a header of a response if it describes the object. `name` is in S3's terms. */
+/* Adds a response's header to `seen` if it describes the object. `name` is the header's name as S3 has it. */
 void bucket_meta_note(struct bucket_headers *seen, struct text name, struct text value);
 
 /* Like bucket_meta_note(), for an entry of metadata in a store that keeps the case of their names. */
 void bucket_meta_note_entry(struct bucket_headers *seen, struct text name, struct text value);
 
-/* Appends the object's description (ufs_write.h) to `out`. */
+/* Appends the object's headers to `out`, as the lines of a description (ufs_write.h). */
 void bucket_meta_describe(const struct bucket_headers *seen, struct buf *out);
 /* Parses a description into headers. Errors: -EINVAL a line is no header, or there are too many. */
 int bucket_meta_parse(struct text description, struct bucket_headers *ret);
@@ -42,9 +43,9 @@ struct bucket_meta_rules {
     struct text start; /* the first bytes of the content, if they are loaded */
 };
 
-/* Adds the metadata and content headers of a new object. It inherits from `old` whatever the attributes do not change.
- * Inherited and explicitly set entries come first. The tag, a time that nobody set and extended attributes follow while
- * there is space. c records the entries that did not fit. */
+/* Adds the metadata and content headers of a new object. It inherits from `old` whatever the write's attributes do not
+ * change. Inherited and explicitly set entries come first. The write's tag, an mtime that no program has set
+ * explicitly, and extended attributes follow while there is space. c records the entries that did not fit. */
 void bucket_meta_write(struct bucket_headers *h, struct ufs_change *c, const struct bucket_headers *old,
                        const struct bucket_meta_rules *rules);
 

@@ -47,7 +47,7 @@ int bucket_page_add(struct bucket_page *p, const char *key, const struct ufs_ent
     return 0;
 }
 
-/* A symlink still needs requests for its target. */
+/* A symlink does not count as described, because its target still needs a request. */
 void bucket_page_describe(struct bucket_page *p, const struct bucket_headers *seen)
 {
     struct bucket_page_entry *e = &p->entries[p->count - 1];

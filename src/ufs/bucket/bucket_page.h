@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One page of a listing. Services return objects and common prefixes separately, so a page is collected and sorted. */
+/* Collects and sorts the entries of one page of a bucket's listing, because services return objects and common prefixes
+ * separately. */
 #pragma once
 
 #include "ufs/bucket/bucket_headers.h"
@@ -10,9 +11,9 @@ struct bucket_page_entry {
     size_t key_n;
     struct buf extra;       /* holds the symlink's target or the xattrs */
     struct ufs_entry entry; /* borrows the texts above once the page is sorted. Type 0: a deleted key */
-    bool described;         /* the listing gave entry.metadata and the xattrs */
+    bool described;         /* the listing included the entry's metadata and xattrs, so no HEAD is needed */
     bool indirect;          /* an OSS symlink: it reads as its target, whose identity needs a HEAD */
-    bool unproved;          /* a prefix among versions: all keys below it may be deleted */
+    bool unproved;          /* a prefix in a listing of versions; it may have had no live key at the requested time */
     bool latest;            /* this is the latest version of its key */
     uint32_t number;        /* the entry's position in the response */
 };
@@ -24,10 +25,10 @@ struct bucket_page {
     bool more;          /* further pages follow */
     struct buf token;   /* requests the next page; zero-terminated */
     struct buf marker;  /* without a token, the next page begins after this key */
-    bool first_version; /* this is a response of the first version of S3's API */
+    bool first_version; /* the response is from version 1 of S3's ListObjects */
     bool unordered;     /* the page's objects, or its prefixes, had to be sorted */
     size_t longest_run; /* the most objects or prefixes in a row that came in ascending order */
-    bool needs_order;   /* only the order of pages separates an old version from the newest */
+    bool needs_order;   /* an old version can be told from the newest only if the pages come in order */
     int error;          /* the metadata of an entry could not be read */
 };
 

@@ -10,9 +10,9 @@
  * bucket remembers that, so it costs one request. Pages without keys may come between others. A listing that makes no
  * progress ends with an error.
  *
- * Services differ in their order. A listing with a cursor stops only between two pages. Continuing after any key of
- * those pages can repeat keys, but cannot skip one. So any other order shows as a key that is not above all earlier
- * ones.
+ * Services differ in the order of their keys, so we check it. A listing with a cursor stops only between two pages.
+ * Continuing after any key of those pages can repeat keys, but cannot skip one. So an unsorted service shows itself by
+ * a key that is not greater than all earlier ones.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -22,7 +22,7 @@
 #include "ufs/bucket/bucket_job.h"
 
 #define IDLE_PAGES_MAX 1000
-/* So many sorted keys in a row prove order: shuffled keys do that once in 479 million times. */
+/* So many ascending keys in a row show that the service sorts. Shuffled keys do that once in 479 million times. */
 #define ORDERED_RUN 12
 
 static bool requests_first_version(const struct bucket_job *j)
@@ -59,7 +59,7 @@ static int fail_without_progress(struct bucket_job *j)
 
 /* Returns whether the listing repeats its pages. Tokens may differ while the pages repeat. Brent's algorithm detects
  * such a cycle. */
-static bool goes_in_circles(struct bucket_job *j, struct text last)
+static bool repeats_pages(struct bucket_job *j, struct text last)
 {
     const uint64_t hash = hash_bytes(0, last.p, last.n);
     if (++j->pages > IDLE_PAGES_MAX && hash == j->landmark)
@@ -86,11 +86,10 @@ static int prepare_next_page(struct bucket_job *j, const char *token, struct tex
     const bool later = is_later(j, next);
     j->idle_pages = next.n ? 0 : j->idle_pages + 1;
     if (!*token && !later && !requests_first_version(j)) {
-        j->first_version = true; /* the service has ignored start-after */
+        j->first_version = true; /* the service has ignored start-after, so use ListObjects version 1 */
         return 1;
     }
-    if (repeats_token(j) || (!*token && !later) || j->idle_pages > IDLE_PAGES_MAX ||
-        (next.n && goes_in_circles(j, next)))
+    if (repeats_token(j) || (!*token && !later) || j->idle_pages > IDLE_PAGES_MAX || (next.n && repeats_pages(j, next)))
         return fail_without_progress(j);
     char *after = later ? strndup(next.p, next.n) : NULL, *copy = strdup(token);
     if (!copy || (later && !after)) {
@@ -114,9 +113,9 @@ static int add_to_level(struct ufs_level *l, const struct ufs_entry *e)
                                     : ufs_level_add(l, (struct text){e->key.p + above, e->key.n - above - slash}, e);
 }
 
-/* Returns whether to skip this key: the service has ignored the start key, or repeats the last key, such as a directory
- * with further keys. */
-static bool is_passed(const struct bucket_job *j, struct text key)
+/* Returns whether to skip this key because the listing is already past it. The service may have ignored the start key,
+ * or may repeat the last key of the previous page, such as a directory with further keys. */
+static bool is_already_listed(const struct bucket_job *j, struct text key)
 {
     return (j->from && text_compare(key, text_of(j->from)) <= 0) || (j->after && text_equal(key, text_of(j->after)));
 }
@@ -124,13 +123,14 @@ static bool is_passed(const struct bucket_job *j, struct text key)
 static bool goes_back(const struct bucket_job *j)
 {
     for (size_t i = 0; i < j->page.count; i++)
-        if (!is_passed(j, j->page.entries[i].entry.key))
+        if (!is_already_listed(j, j->page.entries[i].entry.key))
             return !is_later(j, j->page.entries[i].entry.key);
     return false;
 }
 
-/* Checks that the page is in order. A directory's listing switches to by_levels at the first sign of disorder, since
- * the name of an object depends on its neighbours. */
+/* Checks that the page's keys are in order. At the first sign of disorder, the listing of one directory restarts with
+ * by_levels, which sorts in memory. It needs the order, since an object's name depends on its neighbours
+ * (ufs_escape.h). */
 static int check_order(struct bucket_job *j)
 {
     struct bucket *b = bucket_of(j);
@@ -176,7 +176,7 @@ static int emit_entries(struct bucket_job *j, const struct bucket_page_entry *en
             e.key.n == j->key_n && memcmp(e.key.p, j->key, j->key_n) == 0 && (!j->key_n || j->key[j->key_n - 1] == '/');
         if (e.key.n < prefix_n || (itself && ((e.identity.size == 0 && !keeps_marker) || e.key.n == prefix_n)))
             continue; /* the marker of the directory itself, or the root */
-        if (!e.type || ufs_is_hidden(e.key) || is_passed(j, e.key))
+        if (!e.type || ufs_is_hidden(e.key) || is_already_listed(j, e.key))
             continue;
         if (j->max && j->given >= j->max && !op->cursor) {
             op->more = true;
@@ -191,8 +191,8 @@ static int emit_entries(struct bucket_job *j, const struct bucket_page_entry *en
     return 0;
 }
 
-/* Checks why a prefix has no keys. A prefix without keys is a typing mistake, or the key of an object. Prepares a
- * HEAD that checks the latter, and returns 1. */
+/* Handles an attachment's prefix that has no keys below it. The prefix is a typing mistake, or the key of an object.
+ * Prepares a HEAD that checks the latter, and returns 1. */
 static int search_for_object(struct bucket_job *j)
 {
     j->key[--j->key_n] = '\0'; /* remove the final slash */
@@ -203,12 +203,13 @@ static int search_for_object(struct bucket_job *j)
 static bool has_key(const struct bucket_job *j)
 {
     for (size_t i = 0; i < j->page.count; i++)
-        if (j->page.entries[i].entry.type && !is_passed(j, j->page.entries[i].entry.key))
+        if (j->page.entries[i].entry.type && !is_already_listed(j, j->page.entries[i].entry.key))
             return true;
     return false;
 }
 
-/* Returns whether the page holds all entries of the directory. An indirect entry is wrong without its HEAD. */
+/* Returns whether the page has all entries of the directory, with correct attributes. An OSS symlink (`indirect`) needs
+ * a HEAD for those. */
 static bool is_whole_directory(const struct bucket_job *j)
 {
     for (size_t i = 0; i < j->page.count; i++)
@@ -226,7 +227,7 @@ static int after_last_page(struct bucket_job *j)
     if (!(bucket_of(j)->has_folders || bucket_of(j)->found_folders) || j->op->seek != UFS_SEEK_DIRECTORY || !j->key_n)
         return -ENOENT;
     j->requests_folder = true;
-    j->kind = BUCKET_STAT; /* an empty folder does not appear in its own listing */
+    j->kind = BUCKET_STAT; /* try a HEAD: an empty folder does not appear in its own listing */
     return 1;
 }
 
@@ -244,7 +245,7 @@ int bucket_take_page(struct bucket_job *j)
     if (j->kind == BUCKET_CHECK)
         return count || page->more || !j->wants_names || !j->key_n ? 0 : search_for_object(j);
     if (page->first_version && !knew && by_key)
-        return 1;                                    /* the service has ignored the start key */
+        return 1;                                    /* the service has ignored the start key: repeat with version 1 */
     if (j->kind == BUCKET_STAT_LIST && has_key(j)) { /* something is below "key/" */
         j->op->entry = (struct ufs_entry){.type = UFS_DIRECTORY};
         j->op->more = bucket_wants_entries(j) && page->more;
@@ -263,7 +264,8 @@ int bucket_take_page(struct bucket_job *j)
         return after_last_page(j);
     if (j->level && j->level->count_max && j->level->count >= j->level->count_max)
         return -E2BIG;
-    /* A listing by levels emits no name before it has all, and a page of versions may have only old ones. */
+    /* Count the page as progress even if the caller got no entry. A listing that is sorted in memory emits none before
+     * it has all, and a page of versions may have only old ones. */
     if (j->level || j->op->as_of_ns)
         bucket_job_progress(j);
     const bool full = j->max && j->given + bucket_of(j)->dialect->lists_start_key >= j->max;

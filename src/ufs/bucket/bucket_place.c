@@ -87,7 +87,7 @@ int bucket_place_set(struct bucket_place *p, const char *endpoint, const char *r
     const char *colon = strstr(endpoint, "://"), *host = colon ? colon + 3 : "";
     bool https = strncasecmp(endpoint, "https://", 8) == 0;
     size_t n = strcspn(host, "/?#"), path_n = strlen(host + n);
-    const int shown = (int)strcspn(endpoint, "?"); /* a query may be a secret */
+    const int shown = (int)strcspn(endpoint, "?"); /* messages omit the query, which may be a secret */
     if (!colon || n == 0 || (!https && strncasecmp(endpoint, "http://", 7) != 0)) {
         snprintf(message, size, "endpoint '%.*s': expected http://host[:port] or https://host[:port]", shown, endpoint);
         return -EINVAL;

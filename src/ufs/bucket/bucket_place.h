@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The address of a bucket: scheme, host and path, from the parameters endpoint, region and addressing. */
+/* Computes the address of a bucket (scheme, host and path) from the parameters endpoint, region and addressing. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,7 +18,7 @@ struct bucket_place {
  * freed. Errors: -EINVAL with a message; -ENOMEM. */
 int bucket_place_set(struct bucket_place *p, const char *endpoint, const char *region, const char *bucket,
                      bool virtual_style, char *message, size_t size);
-/* Moves a place at AWS to the same kind of endpoint in another region of its partition. Errors: those of
+/* Changes an address at AWS to the same kind of endpoint in another region of its partition. Errors: those of
  * bucket_place_set(). */
 int bucket_place_move(struct bucket_place *p, const char *region, const char *bucket, bool virtual_style, char *message,
                       size_t size);

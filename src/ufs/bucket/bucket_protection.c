@@ -249,8 +249,8 @@ static bool copy_headers(struct bucket_headers *h, const struct bucket_headers *
     return h->count > before;
 }
 
-/* Adds the encryption headers. AWS reports AES256 for every object, so a parameter overrides that. It does not
- * override an object's own KMS key. */
+/* Adds the encryption headers. An attachment's parameter overrides the previous object's AES256, because AWS reports
+ * that for every object. It does not override the object's own KMS key. */
 static void write_encryption(struct bucket_headers *h, const struct ufs *u, const struct bucket_headers *old,
                              enum bucket_origin origin)
 {
@@ -299,7 +299,8 @@ static void write_class(struct bucket_headers *h, struct ufs_change *c, const st
         ufs_change_drop(c, BUCKET_CLASS);
 }
 
-/* Headers that only one service knows are kept only within that service. */
+/* Adds the vendor-specific headers, which are kept only within their service, and the checksums that the caller of a
+ * PUT has given. */
 static void write_rest(struct bucket_headers *h, struct ufs_change *c, const struct bucket_headers *old,
                        enum bucket_origin origin)
 {
@@ -313,8 +314,8 @@ static void write_rest(struct bucket_headers *h, struct ufs_change *c, const str
     }
 }
 
-/* Adds the ACL of a copy from another service. Accounts mean nothing in another service, and a copy makes nothing
- * public. Only a private object stays as it is. */
+/* Handles the ACL of a copy from another service. The ACL is dropped, since its accounts mean nothing here, and a copy
+ * must make nothing public. Only "private" is kept, for OSS. */
 static void write_foreign_acl(struct bucket_headers *h, struct ufs_change *c, const struct bucket_headers *old)
 {
     for (const char *line = NULL; (line = bucket_headers_next(old, line));) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Encryption, storage class, tags and ACL of an object. A service takes them from the request that writes it, also of a copy. So a write
- * repeats what the previous object has, and takes the rest from the attachment's parameters. For a copy from another place, the
- * parameters come first.
+ * Preserves an object's encryption, storage class, tags and ACL when we write it. A service takes these from the write
+ * request, even for a copy. So a write repeats what the previous object has, and takes the rest from the attachment's
+ * parameters. For a copy from another place, the parameters come first.
  */
 #pragma once
 
@@ -12,8 +12,8 @@ enum bucket_origin {
     BUCKET_NEW,           /* there is no previous object */
     BUCKET_SAME_PLACE,    /* the previous object is in this attachment */
     BUCKET_SAME_SERVICE,  /* the previous object is below another prefix or in another bucket */
-    BUCKET_OTHER_SERVICE, /* the source's keys, classes and accounts mean nothing here */
-    BUCKET_GIVEN,         /* the writer has described the new object */
+    BUCKET_OTHER_SERVICE, /* the source is at another service, whose KMS keys, classes and accounts mean nothing here */
+    BUCKET_GIVEN,         /* the caller has given the new object's headers */
 };
 
 /* A name of S3, and the service's name for the same thing. A list ends with an empty row. */
@@ -26,7 +26,8 @@ struct bucket_names {
     const struct bucket_name *classes, *acls;
 };
 
-/* Takes S3's name or the service's, and returns the service's. NULL: the service has none. */
+/* Translates the name of a storage class or canned ACL, given as S3's or the service's, into the service's. NULL: the
+ * service has none. */
 const char *bucket_translate(const struct bucket_name *names, const char *name);
 
 /* Validates the attachment's parameters for encryption, class, tags and ACL. Errors: -EINVAL with a message;
@@ -37,13 +38,15 @@ int bucket_protection_check(const struct ufs *u, const struct bucket_names *name
  * other document. */
 bool bucket_protection_note_tags(struct bucket_headers *old, struct text document);
 bool bucket_protection_note_acl(struct bucket_headers *old, struct text document);
-/* The variant for OSS, which has only canned ACLs, and gives an object without one that of its bucket. */
+/* Like bucket_protection_note_acl(), but for OSS. OSS has only canned ACLs, and an object without one has that of its
+ * bucket. */
 bool bucket_protection_note_canned_acl(struct bucket_headers *old, struct text document);
 
 /* Prints the XML document that sets these tags. `tags` has the syntax of x-amz-tagging. */
 void bucket_protection_print_tags(struct buf *out, const char *element, const char *tags);
 
-/* Returns why such a write would lose something, and the remedy, or NULL if the write is safe. */
+/* Checks whether a write would lose some protection of the previous object `old`. Returns the reason and the remedy, or
+ * NULL if the write is safe. */
 const char *bucket_protection_refusal(const struct ufs *u, const struct bucket_headers *old, enum bucket_origin origin);
 
 /* Adds the headers for encryption, class, tags and ACL to a write. copies: the request is CopyObject, which keeps

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parts of a request that all dialects have. */
+/* Builds the parts of a request to a bucket that are the same for all services: method, key, range, conditions and page
+ * size. */
 #include <inttypes.h>
 
 #include "base/clock.h"
@@ -32,7 +33,8 @@ bool bucket_wants_entries(const struct bucket_job *j)
 
 unsigned bucket_page_keys(const struct bucket_job *j)
 {
-    if (j->kind == BUCKET_STAT_LIST && j->op->as_of_ns) /* the first keys may be deleted ones */
+    /* The first keys may be deleted ones, so one key is not enough. */
+    if (j->kind == BUCKET_STAT_LIST && j->op->as_of_ns)
         return j->token ? PAGE_KEYS : PAGE_KEYS / 50;
     return bucket_wants_entries(j) ? PAGE_KEYS : 1;
 }
@@ -48,10 +50,10 @@ const char *bucket_request_version(const struct bucket_job *j)
     return version && !object_grows(text_of(version)) && !j->call && !bucket_is_listing(j) ? version : "";
 }
 
-/* Sets the version of an append blob. Azure gives a blob a new version id for every write but an append ("Blob
- * versioning" in its manual). It promises nothing like that of the creation time. That time has whole seconds, so it
- * identifies a blob only after that second has ended: until then, another blob with the same time may replace it.
- * The blob's last write or the response's date proves that end. */
+/* Azure gives a blob a new version id for every write but an append ("Blob versioning" in its manual), so that id
+ * serves as the version. Without one, and only with append_only, the creation time serves, although Azure promises
+ * nothing about it. That time has whole seconds, so another blob with the same time may replace this one until that
+ * second has ended. We use it only once the blob's last write or the response's date is later. */
 void bucket_note_growth(const struct bucket_job *j, const struct bucket_growth *g, struct ufs_entry *e)
 {
     const uint64_t seen_ns = max(e->identity.mtime_ns, (uint64_t)j->http.date_s * NS_PER_S);
@@ -69,8 +71,8 @@ const char *bucket_request_key(const struct bucket_job *j)
 void bucket_request_headers(struct bucket_job *j, const char *range)
 {
     struct bucket_headers *h = &j->headers;
-    /* SeaweedFS compares If-Match with the newest version, whichever is requested. We compare the ETag of the response
-     * anyway. */
+    /* A GET of a specific version gets no If-Match, because SeaweedFS compares that with the newest version. We compare
+     * the ETag of the response anyway. */
     if (j->kind == BUCKET_GET && *j->if_match && !j->dialect->has_generations && !j->may_have_grown &&
         !*bucket_request_version(j))
         bucket_headers_add(h, "if-match: \"%s\"", j->if_match);

@@ -17,8 +17,8 @@
 
 #define HEADS_MAX       32 /* HEAD requests in flight at once */
 #define SETTLE_S        5
-#define WAYS            32u   /* entries in a set: in a table that is half full, one set in 8,000 overflows */
-#define HOST_BYTES_EACH 4096u /* the table takes up to a 128th of the memory, or 32 MiB */
+#define WAYS            32u   /* the cache's associativity. When the table is half full, one set in 8,000 overflows */
+#define HOST_BYTES_EACH 4096u /* one entry for so many bytes of RAM: up to a 128th of the memory, or 32 MiB */
 
 /* The cached metadata of one version of an object. Each set has WAYS adjacent entries, and a new one evicts the oldest. */
 struct bucket_time {
@@ -138,7 +138,8 @@ static void apply_metadata(struct bucket_times_run *run, size_t entry, struct uf
     if (!run->job->op->attributes)
         return;
     ufs_entry_restore(&e->entry, &metadata);
-    if (e->key_n && e->key[e->key_n - 1] == '/' && !e->entry.identity.size) /* a marker keeps its set-ID bits */
+    /* A directory's marker keeps its set-ID bits, unlike a file. */
+    if (e->key_n && e->key[e->key_n - 1] == '/' && !e->entry.identity.size)
         e->entry.mode = metadata.mode;
     if (e->described)
         e->entry.xattrs = (struct text){(const char *)e->extra.p, (uint32_t)e->extra.n};
@@ -151,8 +152,9 @@ static void fail_page(struct bucket_times_head *h, int r)
     h->run->next = h->run->count;
 }
 
-/* Handles the result of one HEAD. A time may be missing. Missing permissions would open a private file to everybody,
- * so the listing fails. */
+/* Handles the result of one HEAD. If it was only for the mtime, a failure is ignored. If it was for permissions, a
+ * failure fails the listing, because defaults could open a private file to everybody. An object that is gone or
+ * unreadable is no failure. */
 static void head_end(struct bucket_times_head *h, int r)
 {
     struct bucket_times_run *run = h->run;
@@ -198,13 +200,16 @@ static void on_response(struct ufs_op *op)
         op->result = take_target(op, op->entry.target.p, op->entry.target.n);
         return target_read(op);
     }
-    if (e->entry.type == UFS_DIRECTORY && !op->entry.identity.size) /* the directory has a marker */
+    /* The directory has a marker object, with metadata. */
+    if (e->entry.type == UFS_DIRECTORY && !op->entry.identity.size)
         memcpy(e->entry.identity.etag, op->entry.identity.etag, sizeof(e->entry.identity.etag));
     if (op->attributes && S_ISLNK(op->entry.metadata.mode) && size && size < PATH_MAX)
         return ufs_get(u, op, key_of(u, e), &e->entry.identity, 0, size, take_target, target_read);
     if (xattrs.n && (r = buf_append(&e->extra, xattrs.p, xattrs.n)) == 0)
         e->entry.xattrs = (struct text){(const char *)e->extra.p, xattrs.n};
-    /* A listing shows neither that a directory's marker has changed, nor a cluster's second chmod within a second. */
+    /* Do not cache metadata that can change without a listing showing it: that of a directory's marker, and that of a
+     * file in another Curvine cluster that has just changed, since a second chmod within a second leaves the same
+     * time. */
     const bool unsettled = ufs_is_cluster(u) && e->entry.identity.mtime_ns + SETTLE_S * NS_PER_S > clock_wall_ns();
     if (!xattrs.n && e->entry.type == UFS_FILE && !unsettled)
         cache_metadata(h->run->job, (struct bucket_time){hash_of(e), op->entry.metadata});
@@ -247,7 +252,7 @@ static void on_proof_response(struct ufs_op *op)
     head_end(h, 0);
 }
 
-/* Checks whether the prefix had a key at the listing's time. */
+/* Starts a request that checks whether a listed prefix had any live key at the listing's time, op->as_of_ns. */
 static void request_proof(struct bucket_times_head *h, struct ufs *u)
 {
     const struct ufs_op *listing = h->run->job->op;

@@ -10,7 +10,7 @@
 
 #define ADVICE_MAX    90
 #define DENIED_ACTION "Denied action: "
-#define SKEW_S        300 /* services refuse what was signed 15 minutes ago */
+#define SKEW_S        300 /* a larger clock difference is reported; services refuse one of 15 minutes */
 
 const struct bucket_code *bucket_code_of(const struct bucket_job *j)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A write to a bucket is one request, with a HEAD around it where that is needed:
+ * Runs one write to a bucket. It is one request, with HEAD requests before and after it where those are needed:
  *
  *      load the body -> HEAD the previous object -> HEAD the key -> the request -> HEAD the key
  *                       GET its tags and ACL        (the service     |            (refused: was it our own earlier attempt?
@@ -17,8 +17,8 @@
 #include "base/error.h"
 #include "base/log.h"
 
-#define DAMAGED_MAX    3 /* times that a body may arrive damaged */
-#define FOLLOW_UPS_MAX 8 /* times that an unfinished object may change under our requests */
+#define DAMAGED_MAX    3 /* the most times that a body may arrive damaged */
+#define FOLLOW_UPS_MAX 8 /* the most times that we resume finishing an object that changed between our requests */
 
 enum { BODY = 1, METADATA = 2, CONDITION = 4, OF_UPLOAD = 8, SLOW = 16 };
 
@@ -110,8 +110,8 @@ static bool can_send_condition(const struct bucket_write *x)
     return ufs_is_absent(w->expect) ? w->kind != UFS_WRITE_DELETE : *w->expect->etag != '\0';
 }
 
-/* Returns whether an atomic write would go without its condition. With UFS_ENFORCES_CREATE, the dialect guards it
- * with a special header. */
+/* Returns whether the write must be atomic, but the request would not carry its condition. With UFS_ENFORCES_CREATE,
+ * the dialect sends "no object exists" in a special header, which is enough. */
 static bool lacks_guard(const struct bucket_write *x)
 {
     const struct ufs_write *w = x->w;
@@ -261,7 +261,7 @@ static void on_stat_after(struct bucket_job *j)
     if (is_done(x))
         return end_as_found(x);
     if (r == 0 &&
-        found_entry(j, 0).tag == x->w->tag) /* another tag means that somebody has replaced our object since */
+        found_entry(j, 0).tag == x->w->tag) /* our write, but other bytes; another tag means a later overwrite */
         r = -CV_BAD_CHECKSUM;
     else if (r == -CV_STALE_IDENTITY && x->w->kind == UFS_WRITE_COPY && found_is(j, x->w->expect))
         r = -CV_SOURCE_CHANGED;
@@ -305,21 +305,21 @@ static void send_with_md5(struct bucket_write *x)
 }
 
 /* Returns whether the service has responded, and a retry would get the same response. */
-static bool is_firm(const struct bucket_job *j)
+static bool is_final_response(const struct bucket_job *j)
 {
     return j->http.result == 0 && !web_is_passing(&j->http) && !(bucket_code_of(j)->flags & BUCKET_PASSES);
 }
 
-/* Handles the response to a part with a wrong CRC. A response that repeats a correct CRC would prove nothing. If the
- * service is busy or silent, the next upload tests again. */
+/* Learns from the response to a part with a deliberately wrong CRC whether the service checks CRCs. A response that
+ * only echoes a correct CRC would prove nothing. If the service is busy or silent, the next upload tests again. */
 static void on_crc_tested(struct bucket_write *x, int r)
 {
     struct bucket_job *j = x->job;
-    if (r == -CV_UPLOAD_GONE) /* the next part will report that */
+    if (r == -CV_UPLOAD_GONE) /* ignore the error; the next part will report it */
         return end_write(x, 0);
     if (r == -CV_BAD_CHECKSUM)
         j->op->ufs->abilities |= UFS_CHECKS_CRC;
-    else if (is_firm(j) || bucket_job_is_declined(j))
+    else if (is_final_response(j) || bucket_job_is_declined(j))
         j->op->ufs->abilities &= ~(unsigned)UFS_MAY_CHECK_CRC;
     end_write(x, 0);
 }
@@ -330,7 +330,7 @@ static bool may_dislike_crc(const struct bucket_write *x, int r)
 {
     const struct bucket_job *j = x->job;
     return x->w->check == UFS_PART_CRC && (r == -CV_UFS_FAILED || r == -CV_BAD_CHECKSUM) && j->http.status == 400 &&
-           is_firm(j);
+           is_final_response(j);
 }
 
 static void on_refused(struct bucket_write *x, int r)
@@ -367,7 +367,7 @@ static void on_bytes_taken(struct bucket_write *x)
 {
     struct bucket_job *j = x->job;
     if (x->has_trailer && strcmp(bucket_headers_value(&j->seen, BUCKET_CHECKSUM "crc32"), x->crc) != 0)
-        return send_with_md5(x); /* another server of the service may have ignored the CRC */
+        return send_with_md5(x); /* resend with an MD5: this server of the service may have ignored the CRC */
     if (*j->op->entry.identity.etag && !etag_differs(x)) {
         end_write(x, 0);
         return;
@@ -387,7 +387,7 @@ static void on_written(struct bucket_job *j)
     int r = result_of(j);
     if (r < 0)
         bucket_explain(j);
-    if (r < 0 && x->body.result == r) /* the source has failed: its ENOENT says nothing of the bucket */
+    if (r < 0 && x->body.result == r) /* the error is the source's, so do not take its ENOENT for the bucket's */
         return end_write(x, r);
     if (x->w->check == UFS_PART_WRONG_CRC)
         return on_crc_tested(x, r);
@@ -428,8 +428,9 @@ static void on_stat_before(struct bucket_job *j)
         end_write(x, -CV_STALE_IDENTITY);
 }
 
-/* Makes one attempt at the write. A server that refuses a condition may hang up while we still send the body, and
- * its response is lost each time. So after a broken connection we check the object with a HEAD. */
+/* Makes one attempt at the write, with a HEAD of the key first where needed. That includes a retry after a broken
+ * connection: a server that refuses a condition may hang up while we still send the body, so we would never see its
+ * response. */
 static void attempt_write(struct bucket_job *j)
 {
     struct bucket_write *x = bucket_write_of(j);
@@ -473,8 +474,9 @@ static void get_document(struct bucket_write *x, const char *query, void (*on_re
     bucket_job_send(x->job);
 }
 
-/* Handles the response with an object's tags or ACL. A service may lack tags or ACLs, and keys may lack the right to
- * read them. Then the write continues, unless it is known to need them. Returns false if the write has ended. */
+/* Handles the response with the previous object's tags or ACL. A service may lack these, and our credentials may lack
+ * the right to read them. Then the write continues without them, unless `needed`. Returns false if the write has
+ * ended. */
 static bool take_document(struct bucket_write *x, bool needed, bool (*note)(struct bucket_headers *, struct text),
                           bool *unsupported)
 {
@@ -503,8 +505,9 @@ static void on_anonymous_stat(struct bucket_job *j)
     on_inherited(x);
 }
 
-/* Handles the response with the previous object's ACL. Where an object would get its bucket's ACL, a private one
- * could turn public. Keys that may not read the ACL can still find out whether anybody may read the object. */
+/* Handles the response with the previous object's ACL. With canned ACLs, an object without one gets its bucket's, so a
+ * private object could turn public. If we may not read the ACL, an anonymous HEAD shows whether the object is
+ * public. */
 static void on_acl(struct bucket_job *j)
 {
     struct bucket *b = bucket_of(j);
@@ -562,7 +565,7 @@ static void on_previous_stat(struct bucket_job *j)
     x->key_is_checked = x->origin == BUCKET_SAME_PLACE && strcmp(x->from_key, j->key) == 0 && found_is(j, x->w->expect);
     x->inherited = j->seen;
     j->seen = (struct bucket_headers){0};
-    bucket_of(j)->no_tags |= has_tags(x); /* this service counts tags in a HEAD, which not every service does */
+    bucket_of(j)->no_tags |= has_tags(x); /* this service's HEAD counts tags, so later writes can rely on the count */
     if (!(copies && j->dialect->copies_tags) && (has_tags(x) || !bucket_of(j)->no_tags))
         get_document(x, j->dialect->tags_query, on_tags);
     else
@@ -641,12 +644,13 @@ static void on_loaded(void *arg, int result)
     if (j->cancelled || result < 0)
         end_write(x, j->cancelled ? -ECANCELED : result);
     else if (x->body.wants_md5 && !x->body.has_md5 && (bucket_of(j)->opaque_etags || bucket_of(j)->needs_md5))
-        ufs_body_load(&x->body, x->body.at + x->body.n, on_loaded, x); /* Content-MD5 goes before the bytes */
+        ufs_body_load(&x->body, x->body.at + x->body.n, on_loaded, x); /* read on: Content-MD5 precedes the body */
     else
         inherit(x);
 }
 
-/* Returns whether the part carries a CRC. That requires the part to fit into the window. */
+/* Returns whether the part is sent with a CRC instead of an MD5. That requires the whole part to fit into the body's
+ * buffer. */
 static bool sends_crc(const struct bucket_write *x)
 {
     const struct ufs_write *w = x->w;

@@ -6,7 +6,7 @@
 
 enum bucket_next {
     BUCKET_DONE,
-    BUCKET_SEND,   /* send the call that was filled, or the next one */
+    BUCKET_SEND,   /* send the request in x->call, or build the next one */
     BUCKET_VERIFY, /* the write is done if a HEAD of the key then finds our object */
 };
 
@@ -20,7 +20,7 @@ struct bucket_write {
     char md5[BASE64_BYTES(UFS_MD5_BYTES)]; /* the MD5 of the body; "": not known yet */
     char crc[BASE64_BYTES(4)];             /* the body's CRC32, in place of the MD5; "": none */
     bool has_trailer;                      /* the CRC follows the body */
-    bool sends_condition;                  /* w->expect goes with the request */
+    bool sends_condition;                  /* the request carries w->expect as a conditional header */
     bool tries_bare_etag;
     enum bucket_origin origin;
     /* The dialect's state from one request to the next. */
@@ -32,13 +32,13 @@ struct bucket_write {
     unsigned has;
     struct ufs_body body;
     struct ufs_memory_source memory;
-    struct bucket_headers replaced; /* the previous object, if the writer has described the new one */
+    struct bucket_headers replaced; /* the headers of the object being replaced, if the caller has given new ones */
     char start[2];                  /* the first bytes of the body */
     unsigned damaged, follow_ups;
     bool trims;
     bool key_is_checked;  /* the last request was a HEAD of the key, and found the expected object */
-    bool omits_condition; /* the request goes without its condition after a 501, which may have had another cause */
-    int verdict;          /* the result, unless the last HEAD shows otherwise */
+    bool omits_condition; /* retry without the condition after a 501, which may also have had another cause */
+    int verdict;          /* the write's result, unless the final HEAD of the key shows otherwise */
 };
 
 static inline struct bucket_write *bucket_write_of(const struct bucket_job *j)

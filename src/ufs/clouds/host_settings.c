@@ -75,8 +75,8 @@ static void add(struct search *s, const char *name, const char *value)
     h->count++;
 }
 
-/* Returns whether a web identity's token would go to the store. Without an address of the token service, a web
- * identity's token goes to the store's endpoint. The SDK never sends it there. */
+/* Returns whether a web identity's token would be sent to the store's own endpoint. Our driver does that for a service
+ * other than AWS if no STS address is set. The AWS SDK never does. */
 static bool token_goes_to_store(const struct search *s, const struct aws_profile *p)
 {
     const char *variable, *endpoint = value_of(s, "endpoint");
@@ -89,7 +89,7 @@ static const char *amazon_credentials(const struct search *s, const struct aws_p
     const char *unusable;
     const int way = aws_profile_way(p, false, &unusable);
     const bool has_web_identity = is_set("AWS_ROLE_ARN") && is_set("AWS_WEB_IDENTITY_TOKEN_FILE");
-    if (is_set("AWS_ACCESS_KEY_ID")) /* a store without credentials uses these keys by itself */
+    if (is_set("AWS_ACCESS_KEY_ID")) /* no parameter is needed: the driver reads these variables by default */
         return NULL;
     if (way != AWS_WAY_ROLE && (has_web_identity || way == AWS_WAY_WEB_IDENTITY))
         return token_goes_to_store(s, p) ? NULL : has_web_identity ? "web-identity" : "profile";
@@ -105,7 +105,7 @@ static void find_for_amazon(struct search *s)
     struct aws_profile p cleanup(aws_profile_fini) = {0};
     char why[1], variant[200];
     const char *variable, *named = value_of(s, "profile"), *source = value_of(s, "credentials");
-    /* An unreadable profile stays empty. */
+    /* The error is ignored: an unreadable profile counts as empty. */
     (void)aws_profile_read(*named ? named : aws_profile_usual(), &p, why, sizeof(why));
     const bool uses_host = !s->has_credentials || (*source && strcmp(source, "none") != 0);
     if (!*value_of(s, "endpoint")) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The ops tables of the object stores, and the choice of a bucket's API.
+ * Defines the ops tables of the object stores, and chooses the API (S3, Azure, Google or OSS) through which a bucket is
+ * reached.
  *
  * Largest objects and parts: Azure 190 TiB, 50,000 of 4000 MiB; Google 5 TiB, 32 in a compose; Alibaba 48.8 TB, 10,000 of 5 GB. Sources:
  * "Scalability and performance targets for Blob storage", "Quotas & limits", "Limits". The statuses to retry are those of their SDKs for

@@ -106,7 +106,8 @@ static void get_next(struct file_job *j);
 
 static int get_open(struct file_job *j)
 {
-    j->fd = file_beneath(j->root, j->key, O_RDONLY | O_NONBLOCK, 0); /* a pipe must not block until it has a writer */
+    /* O_NONBLOCK, or opening a FIFO would wait for a writer. */
+    j->fd = file_beneath(j->root, j->key, O_RDONLY | O_NONBLOCK, 0);
     if (j->fd < 0)
         return j->fd;
     if (fstat(j->fd, &j->st) < 0)
@@ -143,8 +144,8 @@ static int get_read_work(void *arg)
     return n < 0 ? -errno : (int)n;
 }
 
-/* Opens the file. A small request is also read and checked here, so it costs one trip to a file thread. Returns its
- * bytes then, else 0. */
+/* Opens the file for a get. A small range is also read and checked here, so it costs one trip to a file thread. Returns
+ * the bytes read, or 0 for a large range. */
 static int get_open_work(void *arg)
 {
     struct file_job *j = arg;
@@ -256,7 +257,8 @@ static int add_name(struct file_job *j, int dir_fd, const char *name)
     if (S_ISLNK(st.st_mode)) {
         snprintf(key, sizeof(key), "%s%s", j->key, name);
         int r = file_read_target(j->root, key, dir_fd, name, &target);
-        /* A link that was deleted or replaced during the listing counts as one that leads out of the store. */
+        /* A symlink that was deleted or replaced during the listing gets an empty target, like one that leads out of
+         * the store. */
         if (r < 0 && r != -ENOENT && r != -EINVAL)
             return r;
     }
@@ -314,7 +316,8 @@ bool ufs_files_are_confined(void)
     return allowed_count;
 }
 
-/* Checks the opened descriptor instead of the path, so that no symlink can lead out. */
+/* Returns whether the directory lies within those of ufs_confine_files(). Checks the opened descriptor instead of the
+ * path, so that no symlink can lead out. */
 static bool is_allowed(int dir_fd)
 {
     char link[32], opened[PATH_MAX], top[PATH_MAX];

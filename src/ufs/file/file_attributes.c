@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The attributes of a file: those that a write names, and those that a new file inherits from the previous one. */
+/* Sets the mode, owners, times, ACL and xattrs of a file in a file:// store: those that a write names, and those that a
+ * new file inherits from the previous one. */
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
@@ -35,8 +36,8 @@ static void set_xattrs(struct file_write *x, bool has_previous)
 }
 
 /* Sets a file's mode and owners. No file may become set-ID on the store's host, so a file keeps only those of these
- * bits that are in `had`. Unless we are root, we keep our own access. Only root can change the owner, so a refused
- * owner is no error. */
+ * bits that are in `had`. Unless we are root, the mode keeps our own access. Only root can change the owner, so a
+ * refused chown is no error. */
 static int set_mode_and_owners(int fd, const struct ufs_attributes *a, unsigned unchanged, mode_t had)
 {
     bool directory = S_ISDIR(a->mode), ours = geteuid() != 0;
@@ -60,8 +61,8 @@ static int inherit_user_xattr(void *arg, const char *name, struct text value)
     return 0;
 }
 
-/* Copies one xattr of the previous file if it is an ACL or a security label. Without its ACL, the mask in the mode
- * would become the rights of the group. */
+/* Copies one xattr of the previous file if it is an ACL or a security label. The ACL must be copied: the mode's group
+ * bits hold its mask, and without it they would become the rights of the group. */
 static int inherit_acl(void *arg, const char *name, struct text value)
 {
     struct file_write *x = arg;
@@ -90,7 +91,7 @@ static int open_previous(struct file_write *x)
     return take_fd(fd);
 }
 
-/* An ACL or a mode may take away our right to set attributes, so those two are set last. */
+/* Sets the ACL and the mode last, because they may take away our right to set the other attributes. */
 int file_finish(struct file_write *x)
 {
     const struct ufs_attributes *a = &x->w->attributes;
@@ -103,14 +104,14 @@ int file_finish(struct file_write *x)
     if (x->w->kind != UFS_WRITE_MKDIR)
         file_set_tag(x->fd, x->w->tag);
     if (r == 0 && previous >= 0) {
-        fremovexattr(x->fd, ACCESS_ACL); /* the file has inherited an ACL from its directory */
+        fremovexattr(x->fd, ACCESS_ACL); /* remove the ACL that the file has inherited from its directory */
         fremovexattr(x->fd, DEFAULT_ACL);
         r = file_each_xattr(previous, inherit_acl, x);
     }
     if (r < 0)
         return r;
     if (a->mode)
-        (void)set_mode_and_owners(x->fd, a, 0, 0); /* some file systems have no modes */
+        (void)set_mode_and_owners(x->fd, a, 0, 0); /* errors are ignored: some file systems have no modes */
     return fsync(x->fd) < 0 || fstat(x->fd, &x->st) < 0 ? -errno : 0;
 }
 
@@ -127,7 +128,7 @@ static int set_acl(int fd, const char *name, const char *acl, ssize_t n)
     return fgetxattr(fd, name, NULL, 0) > 0 && fremovexattr(fd, name) < 0 ? -errno : 0;
 }
 
-/* mkdir(2) makes both ACLs of a directory from the default one of its parent. */
+/* Sets both ACLs of the directory from the default ACL of its parent, as mkdir(2) does. */
 int file_reset_directory(struct file_write *x)
 {
     char *acl cleanup(freep) = malloc(XATTR_SIZE_MAX);

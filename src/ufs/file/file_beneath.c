@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens a path without leaving a directory. */
+/* Opens a path so that neither ".." nor a symlink can lead out of a given directory: by openat2(2), or else component
+ * by component. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -73,8 +74,8 @@ int file_walk_beneath(int dir_fd, const char *path, int flags, mode_t mode)
     return r;
 }
 
-/* Returns whether openat2(2) works. A seccomp filter may return any error. A kernel that has the call refuses this
- * size with E2BIG. */
+/* Returns whether openat2(2) works. Calls it with an oversized argument, which a kernel that has the call refuses with
+ * E2BIG. Any other error may come from a seccomp filter. */
 static bool has_openat2(void)
 {
     return syscall(SYS_openat2, -1, "", &(struct open_how[2]){[1] = {~0ull, ~0ull, ~0ull}},

@@ -88,8 +88,7 @@ void file_entry_of(const struct stat *st, struct ufs_entry *ret)
                 : S_ISLNK(st->st_mode) ? UFS_SYMLINK
                 : is_known(st)         ? UFS_FILE
                                        : UFS_OTHER,
-        .mode =
-            st->st_mode & (st->st_mode & ALLPERMS ? ALLPERMS : S_IFMT), /* 0 would mean that the store has no modes */
+        .mode = st->st_mode & (st->st_mode & ALLPERMS ? ALLPERMS : S_IFMT), /* never 0, which means "no mode" */
         .uid = st->st_uid,
         .gid = st->st_gid,
     };

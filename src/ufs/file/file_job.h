@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * file://: a local (or NFS) directory as under file system. Calls that may block run on the loop's file threads. Paths are
- * resolved beneath the directory (openat2, RESOLVE_BENEATH), so a symlink in it cannot lead out. The identity is inode number,
- * mtime and size.
+ * The driver of file://, which uses a local or NFS directory as a store. Calls that may block run on the loop's file
+ * threads. Paths are resolved beneath the directory (openat2, RESOLVE_BENEATH), so a symlink in it cannot lead out. A
+ * file's identity is its inode number, mtime and size.
  *
  *      file.c         the store, stat, get and directories
  *      file_write.c   writes; its header lists the files below it
@@ -19,7 +19,7 @@
 #define PIECE_BYTES (1u << 20)
 
 struct file_ufs {
-    int dir_fd; /* keeps its file system mounted: an empty mount point would look as if all was deleted */
+    int dir_fd; /* held open to keep the file system mounted: an empty mount point would look as if all was deleted */
 };
 
 struct file_job {
@@ -35,7 +35,7 @@ struct file_job {
     int (*work)(void *job);
     struct ufs_piece *piece;
     struct ufs_flow flow;
-    bool paused; /* the receiver has too many pieces */
+    bool paused; /* the get waits, because its receiver holds too many buffers */
     bool has_acl;
     struct stat st;
     uint64_t tag;
@@ -65,8 +65,8 @@ void file_version_of(const struct stat *st, char ret[UFS_VERSION_SIZE]); /* atta
 void file_entry_of(const struct stat *st, struct ufs_entry *ret);
 int file_read_target(int root, const char *key, int at, const char *name, char **ret);
 
-/* Stores a write's tag with the file. A write's tag is an extended attribute, where the file system has them. It is
- * valid until the file's mtime changes. */
+/* Stores a write's tag (its idempotency token) in an extended attribute of the file, where the file system has them.
+ * The tag is valid until the file's mtime changes. */
 void file_set_tag(int fd, uint64_t tag);
 uint64_t file_tag(int dir_fd, const char *path, const struct stat *st);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An upload in parts is a hidden directory at the top of the store:
+ * Emulates multipart uploads in a file:// store. An upload is a hidden directory at the top of the store:
  *
  *      .curvine-upload-ID/key        a symlink whose text is the key
  *                         data       the file; each part is written at its place, so completing is a rename
@@ -131,7 +131,7 @@ int file_parts_abort(struct file_write *x)
     int dir cleanup(closep) = open_upload(x->root, x->w->upload_id.p, name);
     if (dir < 0)
         return dir == -CV_UPLOAD_GONE ? 0 : dir;
-    int r = delete_name(dir, "data", NULL); /* the data goes first, so that no further part can begin */
+    int r = delete_name(dir, "data", NULL); /* delete the data file first, so that no further part can begin */
     r = r ? r : each_name(dir, delete_name, NULL);
     return r == 0 && unlinkat(x->root, name, AT_REMOVEDIR) < 0 && errno != ENOENT ? -errno : r;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moves a new file to its key: creates the parents, checks the condition, and renames. */
+/* Puts a written file in its place in a file:// store: creates the parent directories, checks the write's condition,
+ * and renames the temporary file. */
 #include <inttypes.h>
 #include <limits.h>
 #include <fcntl.h>
@@ -78,7 +79,8 @@ void file_name_aside(struct file_write *x)
     snprintf(x->aside, sizeof(x->aside), UFS_HIDDEN "%016" PRIx64 ".new", random_u64());
 }
 
-/* An O_TMPFILE leaves nothing behind if the process is killed. NFS does not support it. */
+/* Prefers O_TMPFILE, which leaves nothing behind if the process is killed. Falls back to a hidden name, since NFS does
+ * not support it. */
 int file_open_aside(struct file_write *x)
 {
     mode_t mode = x->w->attributes.mode ? 0600 : 0666;
@@ -127,8 +129,8 @@ int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n)
     return 0;
 }
 
-/* Returns whether the key already is a link to our file. An NFS server that lost its response to a link refuses the
- * repetition. x->st: the file that was linked. */
+/* Returns whether the key already is a link to our file, whose status is x->st. If an NFS server's response to a link
+ * is lost, the retransmitted request fails although the link exists. */
 static bool is_linked(const struct file_write *x)
 {
     struct stat st;
@@ -154,7 +156,9 @@ int file_move_in(struct file_write *x, int dir, const char *name)
     if (fstatat(dir, name, &x->st, AT_SYMLINK_NOFOLLOW) < 0)
         return -errno;
     r = renameat2(dir, name, x->parent, x->name, flags) < 0 ? -errno : 0;
-    if (r == -EINVAL && flags) /* a plain rename stays one step, so that a crash cannot leave both names */
+    /* No RENAME_NOREPLACE here, so use link(). A UFS_WRITE_RENAME does that only if it must be atomic, because a crash
+     * could leave both names. */
+    if (r == -EINVAL && flags)
         r = x->w->atomic || x->w->kind != UFS_WRITE_RENAME ? move_by_link(x, dir, name) : -CV_NO_CONDITIONS;
     if (r == -CV_NO_CONDITIONS && !x->w->atomic)
         r = renameat(dir, name, x->parent, x->name) < 0 ? -errno : 0;

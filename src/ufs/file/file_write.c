@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The steps of each kind of write to a file:// store (file_write.h). */
+/* Executes each kind of write to a file:// store, such as put, copy, delete and rename, on a file thread
+ * (file_write.h). */
 #include "ufs/file/file_write.h"
 
 #include <fcntl.h>
@@ -147,7 +148,7 @@ static bool is_source(const struct file_write *x)
     return ufs_is_source(&x->w->from, &now);
 }
 
-/* Returns whether the rename has already happened. A file keeps its identity, which shows that. */
+/* Returns whether an earlier attempt has done the rename: the destination then has the source's identity. */
 static bool was_renamed(struct file_write *x)
 {
     int fd cleanup(closep) = file_beneath(x->root, x->path, O_PATH | O_NOFOLLOW, 0);
@@ -203,7 +204,7 @@ static void close_all(struct file_write *x)
     x->root = close_fd(x->root);
 }
 
-/* Does all the work that the body's current window allows. Returns 0 if it needs the next window. */
+/* Runs the write's steps, and writes the part of the body that is loaded. Returns 0 if it needs the next part. */
 static int run_steps(void *arg)
 {
     struct file_write *x = arg;
@@ -257,7 +258,7 @@ static void end_write(struct file_write *x, int result)
     } else if (x->body.result < 0) {
         memcpy(op->message, x->body.read.message, sizeof(op->message));
     }
-    close_all(x); /* something is open only if the loop stops */
+    close_all(x); /* descriptors are still open here only if the loop is stopping */
     ufs_body_fini(&x->body);
     buf_fini(&x->found);
     free(x->path);

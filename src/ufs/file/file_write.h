@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes to a directory. A new file is written to a temporary file, synced, and renamed into its place. Our check of a
- * condition and the rename are two steps, except where the key must hold nothing.
+ * Writes to a file:// store. A new file is written to a temporary file, synced, and renamed into its place. Our check
+ * of a condition and the rename are not atomic, except for the condition that the key holds nothing.
  *
  *      file_write.c   the steps of each kind of write
  *      file_parts.c   uploads in parts
@@ -58,11 +58,11 @@ int file_check_key(struct file_write *x);
 void file_name_aside(struct file_write *x);
 /* Opens x->fd as a new, hidden file. */
 int file_open_aside(struct file_write *x);
-/* Copies a range to the same place in x->fd. */
+/* Copies a range of the file `from` to the same offset in x->fd. */
 int file_copy_range(struct file_write *x, int from, uint64_t offset, uint64_t n);
 /* Renames dir/name to the key, if the condition still holds. */
 int file_move_in(struct file_write *x, int dir, const char *name);
-/* Runs file_finish() and file_move_in() for the file of file_open_aside(). */
+/* Finishes the temporary file of file_open_aside(): sets its attributes, syncs it, and renames it to the key. */
 int file_publish(struct file_write *x);
 int file_write_all(int fd, const void *p, size_t n, uint64_t offset);
 

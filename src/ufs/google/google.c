@@ -26,8 +26,8 @@ static void list_query(const struct bucket_job *j, struct buf *query)
     ufs_print(query, "&maxResults=%u&prettyPrint=false", bucket_page_keys(j));
 }
 
-/* Returns whether a throttling response concerns one name. Google allows one write a second to each name ("Quotas &
- * limits"). Only the message distinguishes that from a bucket's limits. */
+/* Returns whether a throttling response is about a single object, and not the bucket's load. Google allows one write a
+ * second to each name ("Quotas & limits"). Only the message tells the two apart. */
 static bool limits_one_name(struct text refusal)
 {
     return xml_has(refusal, "object mutation") || xml_has(refusal, "change requests to the object");
@@ -135,8 +135,8 @@ static void read_error(struct bucket_job *j)
     snprintf(j->code, sizeof(j->code), "%s", !*code && j->http.status == 403 ? "forbidden" : code);
 }
 
-/* Removes the default grants from an object's ACL. The project's teams and the owner are in nearly every ACL. A copy
- * elsewhere loses nothing with them. */
+/* Removes the default grants, those of the project's teams and the owner, from an object's ACL. Nearly every ACL has
+ * them, so a copy to another service does not lose anything that a user has set. */
 static void remove_usual_grants(const json_t *object)
 {
     json_t *acl = json_object_get(object, "acl");

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The dialect of Google Cloud Storage's JSON API. An object's generation replaces its ETag.
+ * Translates the bucket driver's requests (bucket.h) for Google Cloud Storage's JSON API. An object's generation number
+ * serves as its ETag.
  *
  *      google.c          opens a bucket; builds requests; responses and errors
  *      google_write.c    the requests of writes
@@ -21,12 +22,12 @@ int google_written(struct bucket_write *x, int result);
 
 /* Appends "/b/BUCKET/o/KEY". */
 void google_print_object(struct buf *path, const char *bucket, const char *key);
-/* Returns the generation for a condition. An ETag of another form gives a generation that no object has. */
+/* Returns the generation number to send in a condition. An ETag that is no such number gives one that no object has. */
 const char *google_generation(const char *etag);
 
 struct ufs_entry google_entry(const json_t *object);
 void google_describe(const json_t *object, struct bucket_headers *ret);
-/* Builds the JSON resource of a new object. c records the lines that the resource cannot hold. */
+/* Builds the JSON resource of a new object from its headers. c records the headers that the resource cannot hold. */
 json_t *google_resource(const struct bucket_headers *description, struct ufs_change *c);
 /* Parses a listing. Returns NULL if the document is no listing. */
 json_t *google_parse_listing(struct text document);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Google's credential files. */
+/* Finds and validates Google's credential files (application default credentials). */
 #pragma once
 
 #include "ufs/keys/keys_fetch.h"

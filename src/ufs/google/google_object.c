@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts between Google's JSON resource of an object and its description, and parses listings (google.h). */
+/* Converts between Google's JSON resource of an object and the S3-style headers that describe it, and parses listings
+ * (google.h). */
 #include <stdio.h>
 
 #include "base/error.h"
 #include "base/object_header.h"
 #include "ufs/google/google.h"
 
-#define ODD_METADATA "x-goog-metadata" /* holds, as JSON, the metadata entries that no header can hold */
+/* An internal header with, as JSON, the metadata entries that are no valid headers. */
+#define ODD_METADATA "x-goog-metadata"
 
 static const struct bucket_name properties[] = {
     {"content-type:", "contentType"},         {"content-encoding:", "contentEncoding"},
@@ -89,7 +91,7 @@ void google_describe(const json_t *object, struct bucket_headers *ret)
         else if (*value)
             bucket_headers_add(ret, "%s %s", properties[i].s3, value);
     }
-    if (*key && ufs_is_word(key)) { /* a write names the key, not its version */
+    if (*key && ufs_is_word(key)) { /* strip the KMS key's version: a write must name only the key */
         bucket_headers_add(ret, BUCKET_ENCRYPTION ": aws:kms");
         bucket_headers_add(ret, BUCKET_KMS_KEY ": %.*s", version ? (int)(version - key) : (int)strlen(key), key);
     }
@@ -111,7 +113,8 @@ static int read_versioning(struct text document)
     return json_is_true(json_object_get(json_object_get(bucket, "versioning"), "enabled")) ? 0 : -EOPNOTSUPP;
 }
 
-/* Returns whether this generation was the live one at op->as_of_ns. Each generation records that period. */
+/* Returns whether this generation of an object was the current one at op->as_of_ns, by its times of creation and
+ * deletion. */
 static bool was_live(const json_t *object, struct ufs_op *op)
 {
     const uint64_t created_ns = ufs_time_ns(keys_member(object, "timeCreated"));
@@ -170,8 +173,8 @@ static bool set_role(json_t *object, const char *role, const char *entities)
     return ok;
 }
 
-/* Adds a line of a description to the object's resource. Returns false if an object cannot hold the line. Encryption
- * and a canned ACL go into the query instead. */
+/* Adds one S3-style header to the object's JSON resource. Returns false if an object cannot hold it. Encryption and a
+ * canned ACL go into the request's query instead. */
 static bool set_line(json_t *object, const char *line)
 {
     json_t *metadata = json_object_get(object, "metadata");

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The requests of writes to Google Cloud Storage.
+ * Builds the requests that write to Google Cloud Storage, and interprets their responses.
  *
  * Its resumable uploads take one part at a time, and its XML API's multipart uploads take no conditions. So parts are hidden objects at
  * the top of the attachment, which Compose joins, 32 at a time, and deletes:
@@ -9,7 +9,8 @@
  *      .curvine-upload-HEX-00001     a part
  *      .curvine-upload-HEX-j...      joined parts
  *
- * An upload's id is "HEX:CLASS:ACL:KMS_KEY", so that any host protects a part as the object will be protected.
+ * An upload's id is "HEX:CLASS:ACL:KMS_KEY", so that any host gives a part the ACL and encryption that the object will
+ * have.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -63,7 +64,7 @@ static const char *generation_of(const struct ufs_part *part)
     return *digits && google_generation(digits) == digits ? digits : NULL;
 }
 
-/* Hashes the versions of the parts that one joined object holds. */
+/* Hashes the versions of the parts that one intermediate result of Compose holds. */
 static uint64_t hash_of_parts(const struct ufs_write *w, unsigned level, uint64_t number)
 {
     uint64_t span = 1, hash = 0;
@@ -76,8 +77,8 @@ static uint64_t hash_of_parts(const struct ufs_write *w, unsigned level, uint64_
     return hash;
 }
 
-/* Prints the key of a part. Level 0 has the parts. Above it, a name also identifies the joined parts, because an
- * earlier attempt may have had others. */
+/* Prints the key of a part (level 0), or of an intermediate result of Compose (higher levels). The latter has a hash of
+ * its parts in its name, because an earlier attempt may have joined other parts. */
 static void print_part(const struct bucket_write *x, unsigned level, uint32_t number, struct buf *out)
 {
     print_parts_prefix(x, out);
@@ -232,8 +233,8 @@ static struct group group_of(const struct bucket_write *x)
     return (struct group){level, 0, count, true};
 }
 
-/* Adds a source to a Compose. A late request may bring back a part that we have replaced, so a source names its
- * generation. */
+/* Adds a source object to a Compose request, with its generation. A delayed request could otherwise bring back a part
+ * that we have replaced. */
 static void add_source(const struct bucket_write *x, json_t *sources, unsigned level, const struct ufs_part *part)
 {
     const char *generation = generation_of(part);
@@ -243,7 +244,8 @@ static void add_source(const struct bucket_write *x, json_t *sources, unsigned l
         log_fatal(-ENOMEM, "build a request");
 }
 
-/* Builds the resource of the final object. The previous object may have changed or gone since the upload began. */
+/* Builds the JSON resource of the final object. Its class and protection come from the upload's id, since the previous
+ * object may have changed or gone since the upload began. */
 static json_t *new_composite(struct bucket_write *x)
 {
     struct bucket_headers *d = &x->description;
@@ -348,11 +350,11 @@ static int take_item(struct bucket_write *x, const json_t *item, const char *res
     } else {
         memcpy(part.etag, e.identity.etag, sizeof(part.etag));
     }
-    x->step |= part.number == 0; /* the upload is open */
+    x->step |= part.number == 0; /* object 0 exists, so the upload is still open */
     return part.number && x->step ? w->each_part(x->job->op, &part) : 0;
 }
 
-/* Stores the token. Returns BUCKET_SEND if another request follows. */
+/* Stores the continuation token of a listing or a Rewrite. Returns BUCKET_SEND if another request follows. */
 static int take_token(struct bucket_write *x, const char *token)
 {
     if (*token && strcmp(token, ufs_string(&x->token)) == 0 && x->w->kind != UFS_WRITE_COPY)
@@ -401,8 +403,8 @@ static int check_size(const struct bucket_write *x)
     return (uint64_t)x->job->http.length == x->w->size ? BUCKET_DONE : -CV_BAD_CHECKSUM;
 }
 
-/* Handles the response to a Compose. Sources that are gone may have been joined by an attempt whose response was
- * lost. If not, the last Compose fails. */
+/* Handles the response to a Compose. Missing sources are ignored in all but the last Compose, since an attempt whose
+ * response was lost may have joined them. If they are really lost, the last Compose fails. */
 static int composed(struct bucket_write *x, int r)
 {
     if (!group_of(x).last && (r == 0 || r == -ENOENT)) {
@@ -429,7 +431,7 @@ int google_written(struct bucket_write *x, int result)
         return clean_up(x, result);
     if (x->w->kind == UFS_WRITE_COMPLETE)
         return composed(x, result);
-    if (result == -EACCES && patches(x)) { /* PATCH needs storage.objects.update, and a wider scope */
+    if (result == -EACCES && patches(x)) { /* fall back to Rewrite: PATCH needs more permissions and a wider scope */
         x->step = MUST_REWRITE;
         return BUCKET_SEND;
     }

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens HDFS, and reads it. A read has no condition there, so a get checks the identity after the last byte. */
+/* Opens an HDFS store, and implements its stat, get and listing. HDFS has no conditional reads, so a get checks the
+ * file's identity after the last byte. */
 #include <limits.h>
 #include <strings.h>
 
 #include "base/error.h"
 #include "ufs/hdfs/hdfs_job.h"
 
-#define BLOCK_BYTES (128ull << 20) /* each part ends an HDFS block, so a part has the usual block size */
+/* The default part size: each part ends an HDFS block, so use the usual block size. */
+#define BLOCK_BYTES (128ull << 20)
 
-static void end(struct hdfs_job *j, int r)
+static void end_job(struct hdfs_job *j, int r)
 {
     web_job_end(&j->web, r);
 }
@@ -23,14 +25,14 @@ static void on_tag(struct hdfs_job *j, int r)
     r = r == 0 && op->attributes ? hdfs_describe(j->json, &op->entry, &texts)
                                  : j->web.http.result; /* a refusal means no xattrs */
     op->target = (char *)texts.p;
-    end(j, r);
+    end_job(j, r);
 }
 
 static void on_stat(struct hdfs_job *j, int r)
 {
     j->web.op->entry = j->entry;
     if (r < 0 || (j->entry.type != UFS_FILE && !(j->entry.type == UFS_DIRECTORY && j->web.op->attributes))) {
-        end(j, j->entry.type == UFS_OTHER || r == -EINVAL ? -ENOENT : r);
+        end_job(j, j->entry.type == UFS_OTHER || r == -EINVAL ? -ENOENT : r);
         return;
     }
     hdfs_argument(j, "encoding", "hex");
@@ -66,22 +68,22 @@ static int on_piece(struct web_job *web, const void *p, size_t n)
 
 static void continue_read(struct hdfs_get *g);
 
-/* Handles the check of the file after a read. HttpFS sends no length, so a broken read may look like the end of the
- * file. */
+/* Handles the file's status after a read: fails if the file has changed, and resumes a short read. HttpFS sends no
+ * length, so a broken read may look like the end of the file. */
 static void on_read_checked(struct hdfs_job *j, int r)
 {
     struct hdfs_get *g = container_of(j, struct hdfs_get, job);
     j->web.op->entry = j->entry;
     if (r == -ENOENT ||
         (r == 0 && (!ufs_identity_equal(&j->entry.identity, &g->identity) || j->offset + j->left > g->identity.size))) {
-        end(j, -CV_STALE_IDENTITY);
+        end_job(j, -CV_STALE_IDENTITY);
     } else if (r == 0 && g->result < 0) {
         memcpy(j->web.op->message, g->message, sizeof(g->message));
-        end(j, g->result);
+        end_job(j, g->result);
     } else if (r == 0 && j->left && j->offset > g->began_at) {
         continue_read(g);
     } else {
-        end(j, r == 0 && j->left ? -CV_UFS_FAILED : r);
+        end_job(j, r == 0 && j->left ? -CV_UFS_FAILED : r);
     }
 }
 
@@ -91,7 +93,7 @@ static void on_read(struct hdfs_job *j, int r)
     g->result = r;
     memcpy(g->message, j->web.op->message, sizeof(g->message));
     if (j->web.http.result < 0)
-        end(j, r);
+        end_job(j, r);
     else
         hdfs_call(j, "GETFILESTATUS", j->key, on_read_checked);
 }
@@ -112,7 +114,7 @@ static void on_identified(struct hdfs_job *j, int r)
     struct hdfs_get *g = container_of(j, struct hdfs_get, job);
     g->identity = j->entry.identity;
     if (r < 0)
-        end(j, r);
+        end_job(j, r);
     else
         continue_read(g);
 }
@@ -137,14 +139,15 @@ struct hdfs_listing {
     char after[NAME_MAX + 1];
 };
 
-/* Handles one batch of a listing. Without a level, the listing only checks an attachment, and one batch is enough. */
+/* Handles one batch of a listing. Without j->level, the listing only checks that the attachment is readable, and one
+ * batch is enough. */
 static void on_listed(struct hdfs_job *j, int r)
 {
     struct hdfs_listing *l = container_of(j, struct hdfs_listing, job);
     const json_t *list = hdfs_statuses(j->json);
     const char *last = hdfs_text(json_array_get(list, json_array_size(list) - 1), "pathSuffix");
     bool more = r == 0 && j->level && hdfs_number(json_object_get(j->json, "DirectoryListing"), "remainingEntries");
-    /* Hadoop before 2.9 has no listing in batches */
+    /* Fall back to LISTSTATUS, because Hadoop before 2.9 has no listing in batches. */
     if (j->web.http.status == 400 && strcmp(j->operation, "LISTSTATUS") != 0) {
         hdfs_call(j, "LISTSTATUS", j->key, on_listed);
     } else if (more && *last && strncmp(last, l->after, NAME_MAX) != 0) {
@@ -156,7 +159,7 @@ static void on_listed(struct hdfs_job *j, int r)
         if (j->level)
             ufs_level_sort(j->level);
         r = more ? -CV_BAD_MESSAGE : json_array_size(list) && !*last ? -ENOTDIR : r;
-        r == 0 && j->level && j->web.op->attributes ? hdfs_describe_level(j) : end(j, r);
+        r == 0 && j->level && j->web.op->attributes ? hdfs_describe_level(j) : end_job(j, r);
     }
 }
 

@@ -59,7 +59,7 @@ struct survey {
 
 static void request_next(struct fetcher *a);
 
-/* As in a bucket, an entry that we may not read is listed without its attributes. */
+/* Handles the xattrs of one entry. As in a bucket, an entry that we may not read is listed without them. */
 static void on_response(struct hdfs_job *j, int r)
 {
     const struct fetcher *a = container_of(j->web.op, struct fetcher, op);

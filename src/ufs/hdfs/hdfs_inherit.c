@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a new file inherits from the previous one: mode, owners, ACL, replication and extended attributes. */
+/* Gives a new file in HDFS the mode, owners, ACL, replication and extended attributes of the file that it replaces. */
 #include <inttypes.h>
 
 #include "base/error.h"
@@ -7,7 +7,8 @@
 
 /* ---- reading the previous file ---- */
 
-/* Handles the previous file's xattrs. A cluster may have extended attributes switched off. */
+/* Keeps the previous file's xattrs. A refusal is no error, since a cluster may have extended attributes switched
+ * off. */
 static void on_xattrs(struct hdfs_job *j, int r)
 {
     hdfs_write_of(j)->xattrs = r == 0 ? json_incref(j->json) : NULL;
@@ -60,7 +61,8 @@ void hdfs_stat_previous(struct hdfs_write *x)
 
 /* ---- applying to the new file ---- */
 
-/* Returns whether an xattr stays. Without the list of changed names, only a file that we wrote loses any. */
+/* Returns whether the new file keeps an xattr of the previous one. A file that another program wrote keeps all, unless
+ * the write lists the changed names. */
 static bool keeps_xattr(const struct hdfs_write *x, const char *name)
 {
     char tag[HDFS_NAME_BYTES];
@@ -97,8 +99,8 @@ void hdfs_inherit_xattrs(struct hdfs_write *x)
     on_xattr(&x->job, 0);
 }
 
-/* The entries of an ACL omit the permissions that the mode holds. We make those up here, and the mode that is set next
- * corrects them. */
+/* HDFS returns an ACL without the entries that the mode holds, but needs them to set one. We add placeholders here, and
+ * the mode that is set next corrects them. */
 void hdfs_inherit_acl(struct hdfs_write *x)
 {
     struct buf entries cleanup(buf_fini) = {0};

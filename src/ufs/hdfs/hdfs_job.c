@@ -76,7 +76,7 @@ static struct ufs_http *build(struct web_job *web)
     return h->pool;
 }
 
-/* The body goes only to the address to which the NameNode has redirected us. */
+/* Attaches the request's body after a redirect. Only the DataNode that the NameNode has named gets the body. */
 static void redirected(struct web_job *web)
 {
     web->http.body = job_of(web)->body;
@@ -151,8 +151,8 @@ static void on_parsed(struct io_op *io, int result)
         call_end(j, result);
 }
 
-/* Returns whether the token was refused and the call may be repeated. A DataNode checks the token before it takes a
- * byte, but may query the NameNode again later. So an append is not repeated. */
+/* Returns whether the delegation token was refused and the call may be repeated with a new one. An append that has sent
+ * bytes is not repeated: a DataNode checks the token before it takes a byte, but may also refuse it later. */
 static bool has_bad_token(const struct hdfs_job *j)
 {
     const struct ufs_http_request *q = &j->web.http;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * hdfs://, webhdfs:// and swebhdfs://: HDFS through its REST API, as NameNodes and HttpFS serve it ("WebHDFS REST API" in Hadoop's
- * documentation). A NameNode redirects reads and writes to a DataNode. The identity is file id, mtime and size.
+ * The driver of hdfs://, webhdfs:// and swebhdfs://. It uses the REST API that NameNodes and HttpFS serve ("WebHDFS
+ * REST API" in Hadoop's documentation). A NameNode redirects reads and writes to a DataNode. A file's identity is its
+ * file id, mtime and size.
  *
  *      hdfs.c          the store, stat, get and directories
  *      hdfs_write.c    writes; its header lists the files below it
@@ -28,7 +29,7 @@ struct hdfs {
     struct keyring keys; /* its session_token is the delegation token */
     char nodes[HDFS_NODES_MAX][HDFS_URL_BYTES];
     unsigned node_count, active;
-    bool no_owners; /* learned: we may not change the owners of files */
+    bool no_owners; /* set once HDFS has refused to set a new file's owner */
 };
 
 /* One operation on HDFS. It is the first member of the operation's state. */
@@ -61,21 +62,21 @@ keys_fetch_fn hdfs_fetch_token;
 
 void hdfs_write(struct ufs *u, struct ufs_op *op);
 
-/* Gives e the xattrs or the target in a response to GETXATTRS. They borrow from texts, which is empty before.
- * Errors: -ENOMEM. */
+/* Sets e's xattrs, or its target if it emulates a symlink, from a response to GETXATTRS. They borrow from `texts`,
+ * which must be empty. Errors: -ENOMEM. */
 int hdfs_describe(const json_t *response, struct ufs_entry *e, struct buf *texts);
-/* Like hdfs_describe(), for each entry of the listing's level. Then the listing ends. */
+/* Fetches the xattrs and symlink targets of all entries in listing->level, and then ends the listing. */
 void hdfs_describe_level(struct hdfs_job *listing);
 
 /* Allocates the job of an operation. `size` is that of the struct that embeds the job. */
 void *hdfs_job_new(struct ufs_op *op, struct text key, size_t size);
 /* Adds "&name=value" to the next call. */
 void hdfs_argument(struct hdfs_job *j, const char *name, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* Calls an operation on a path below the prefix; path stays until then() runs. A failure is in the operation's
- * message. */
+/* Sends one WebHDFS operation for a path below the prefix. `path` must stay valid until then() runs. The reason of a
+ * failure is in op->message. */
 void hdfs_call(struct hdfs_job *j, const char *operation, const char *path, void (*then)(struct hdfs_job *, int));
-/* Like hdfs_call(), for a call that follows a check of the key. Instead of a retry, then() gets -EAGAIN after the
- * pause, and checks again. */
+/* Like hdfs_call(), for a change that relies on an earlier check of the key. It is never retried by itself: after the
+ * pause, then() gets -EAGAIN and must check the key again. */
 void hdfs_call_guarded(struct hdfs_job *j, const char *operation, const char *path,
                        void (*then)(struct hdfs_job *, int));
 
@@ -90,6 +91,6 @@ int hdfs_take_statuses(struct hdfs_job *j);
 void hdfs_owner_names(const struct ufs_attributes *a, char user[HDFS_NAME_BYTES], char group[HDFS_NAME_BYTES]);
 /* Copies one attribute from the response to GETXATTRS, or "" if it is missing. */
 void hdfs_xattr(const json_t *response, const char *name, char *out, size_t size);
-/* Returns the write's tag from a response to GETXATTRS. A tag is valid while the file has the identity that its
- * write left. */
+/* Returns the tag (the idempotency token) of the write that made the file, from a response to GETXATTRS. A tag is valid
+ * only while the file still has the identity that this write gave it. */
 uint64_t hdfs_tag(const json_t *response, const struct ufs_identity *identity);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Kerberos. libcurl's SPNEGO blocks while it talks to the KDC, and DataNodes take only tokens. So a file thread signs in, and fetches a
- * delegation token, which is valid on all NameNodes. The Kerberos library renews its ticket from the keytab of
- * KRB5_CLIENT_KTNAME.
+ * Signs in to HDFS with Kerberos, and fetches a delegation token, which is valid on all NameNodes. This runs on a file
+ * thread, because libcurl's SPNEGO blocks while it talks to the KDC. All other requests use the token, since DataNodes
+ * take nothing else. The Kerberos library renews its ticket from the keytab of KRB5_CLIENT_KTNAME.
  */
 #include "base/error.h"
 #include "ufs/hdfs/hdfs_job.h"
@@ -41,7 +41,7 @@ static int call(struct keys_fetch *f, const char *method, const struct buf *url,
                                                                                                           : -EACCES;
 }
 
-/* Returns the token's expiry. Only a renewal reports when a token expires. */
+/* Returns the token's expiry. Renews the token for that, since only a renewal reports it. */
 static int64_t expiry_of(struct keys_fetch *f, const char *node, const char *token)
 {
     struct buf url cleanup(ufs_wipe) = {0};

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An upload in parts is a hidden directory at the top of the store, with its key in an extended attribute and a file for each
- * part. CONCAT joins them onto the first without moving a byte. The first one's length shows the progress of that.
+ * Emulates multipart uploads on HDFS. An upload is a hidden directory at the top of the store, with its key in an
+ * extended attribute and a file for each part. CONCAT joins the parts onto the first without moving a byte, so that
+ * part's length shows how far the joining has got.
  */
 #include <inttypes.h>
 #include <limits.h>
@@ -81,7 +82,8 @@ void hdfs_parts_list(struct hdfs_write *x)
 
 static void on_joined(struct hdfs_job *j, int r)
 {
-    hdfs_keep(hdfs_write_of(j), r < 0 ? r : -CV_UFS_FAILED); /* this error is the result if the file has not grown */
+    /* Saved: the write fails with it unless the first part turns out to have grown. */
+    hdfs_keep(hdfs_write_of(j), r < 0 ? r : -CV_UFS_FAILED);
     hdfs_parts_join(hdfs_write_of(j));
 }
 

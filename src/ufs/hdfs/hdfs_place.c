@@ -70,8 +70,8 @@ void hdfs_next(struct hdfs_job *j, int result)
 
 /* ---- content and attributes ---- */
 
-/* Returns the mode for the new file. We keep our own access, and the right to write until the extended attributes
- * are set. */
+/* Returns the mode for the new file. It always leaves us read access. With while_writing it also leaves write access,
+ * which setting extended attributes needs. */
 static unsigned mode_of(const struct hdfs_write *x, bool while_writing)
 {
     uint32_t mode = x->w->attributes.mode;
@@ -88,7 +88,7 @@ void hdfs_create(struct hdfs_write *x)
     hdfs_call(&x->job, "CREATE", x->file, hdfs_next);
 }
 
-static bool stays(const struct hdfs_write *x, enum ufs_attribute attribute)
+static bool is_already_set(const struct hdfs_write *x, enum ufs_attribute attribute)
 {
     return x->in_place && x->w->attributes.unchanged & attribute;
 }
@@ -102,7 +102,7 @@ static void on_attribute(struct hdfs_job *j, int r)
 void hdfs_set_time(struct hdfs_write *x)
 {
     int64_t ms = store_time_ns(x->w->attributes.mtime_ns) / (int64_t)NS_PER_MS;
-    if (!x->w->attributes.mtime_ns || stays(x, UFS_TIME))
+    if (!x->w->attributes.mtime_ns || is_already_set(x, UFS_TIME))
         return hdfs_next(&x->job, 0);
     hdfs_argument(&x->job, "modificationtime", "%" PRId64, max(ms, (int64_t)0)); /* HDFS has no times before 1970 */
     hdfs_call(&x->job, "SETTIMES", x->file, on_attribute);
@@ -177,7 +177,7 @@ void hdfs_set_xattrs(struct hdfs_write *x)
 
 void hdfs_set_mode(struct hdfs_write *x)
 {
-    if (!x->w->attributes.mode || stays(x, UFS_MODE) || (!x->acl && x->made.mode == mode_of(x, false)))
+    if (!x->w->attributes.mode || is_already_set(x, UFS_MODE) || (!x->acl && x->made.mode == mode_of(x, false)))
         return hdfs_next(&x->job, 0);
     hdfs_argument(&x->job, "permission", "%o", mode_of(x, false));
     hdfs_call(&x->job, "SETPERMISSION", x->file, x->in_place ? hdfs_next : on_attribute);
@@ -201,11 +201,11 @@ static void on_owners_named(struct io_op *io, int result)
     struct hdfs_write *x = container_of(io, struct hdfs_write, job.io);
     if (result < 0 || x->job.web.cancelled)
         return hdfs_next(&x->job, result);
-    /* The names of unchanged owners need not be known on this host. */
+    /* An unchanged owner or group keeps the previous file's name for it, which this host need not know. */
     const unsigned unchanged = x->w->attributes.unchanged;
-    if (!stays(x, UFS_UID))
+    if (!is_already_set(x, UFS_UID))
         hdfs_argument(&x->job, "owner", "%s", unchanged & UFS_UID ? hdfs_text(x->previous, "owner") : x->user);
-    if (!stays(x, UFS_GID))
+    if (!is_already_set(x, UFS_GID))
         hdfs_argument(&x->job, "group", "%s", unchanged & UFS_GID ? hdfs_text(x->previous, "group") : x->group);
     hdfs_call(&x->job, "SETOWNER", x->file, on_owner);
 }
@@ -213,7 +213,7 @@ static void on_owners_named(struct io_op *io, int result)
 void hdfs_set_owner(struct hdfs_write *x)
 {
     if (!x->w->attributes.mode || (hdfs_of(&x->job)->no_owners && !x->previous) ||
-        (stays(x, UFS_UID) && stays(x, UFS_GID)))
+        (is_already_set(x, UFS_UID) && is_already_set(x, UFS_GID)))
         hdfs_next(&x->job, 0);
     else
         io_work(x->op->ufs->loop, &x->job.io, name_owners, x, on_owners_named);
@@ -230,7 +230,8 @@ static void on_key_tag(struct hdfs_job *j, int r)
     hdfs_next(j, r);
 }
 
-/* Handles the check of the key before the rename. A rename onto a directory would move the file into it. */
+/* Checks the write's condition against the key's status, before the rename. Refuses a key that is a directory, since
+ * the rename would move the file into it. */
 static void on_key(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
@@ -280,7 +281,8 @@ static void delete_key(struct hdfs_job *j, int r)
         hdfs_call(j, "DELETE", j->key, on_key_deleted);
 }
 
-/* The rename has failed, or its response was lost. HttpFS cannot overwrite, so there the old file is deleted first. */
+/* Checks the key after a rename has failed, or its response was lost, and decides how to continue. HttpFS cannot
+ * overwrite, so there the old file is deleted first. */
 static void on_key_after(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);

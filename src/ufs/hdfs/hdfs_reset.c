@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Resets a directory that stays in HDFS while a new one takes its name. It gets the xattrs and the ACL that MKDIRS
- * would give to a new one. */
+/* Makes an existing HDFS directory look new, for a directory that was removed and created again (ufs_write.replaces).
+ * It gets the xattrs and the ACL that MKDIRS would give to a new one. */
 #include <errno.h>
 
 #include "ufs/hdfs/hdfs_write.h"
@@ -23,7 +23,8 @@ static void remove_next(struct hdfs_job *j, int r)
     hdfs_next(j, r);
 }
 
-/* Handles the list of the directory's xattrs. A cluster may have extended attributes switched off. */
+/* Handles the list of the directory's xattrs. A refusal is no error, since a cluster may have extended attributes
+ * switched off. */
 static void on_xattrs(struct hdfs_job *j, int r)
 {
     hdfs_write_of(j)->listing = r == 0 ? json_incref(j->json) : NULL;
@@ -45,8 +46,8 @@ static bool has_acl(const struct hdfs_job *j)
     return json_is_true(json_object_get(json_object_get(j->json, "FileStatus"), "aclBit"));
 }
 
-/* hdfs_inherit_acl() sets these entries. As in the responses of HDFS, the access entries omit the permissions that the
- * mode holds. */
+/* Builds a new directory's ACL from the parent's default entries, for hdfs_inherit_acl() to set. As in the responses of
+ * HDFS, the access entries omit the permissions that the mode holds. */
 static void on_parents_acl(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);

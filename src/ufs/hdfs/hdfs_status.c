@@ -13,7 +13,7 @@
 #define NOBODY       65534
 #define LOOKUP_BYTES 65536 /* the buffer for looking up an owner: a group comes with all its members */
 
-/* The last name that was looked up: the files of a directory mostly have one owner. */
+/* Caches the last lookup of an owner's name, since the files of a directory mostly have one owner. */
 struct owner {
     const char *name;
     uint32_t id;
@@ -102,7 +102,8 @@ int hdfs_take_statuses(struct hdfs_job *j)
     for (size_t i = 0; r == 0 && j->level && i < json_array_size(list); i++) {
         const char *name = hdfs_text(json_array_get(list, i), "pathSuffix");
         struct ufs_entry e = entry_of(json_array_get(list, i), last);
-        r = *name ? ufs_level_add(j->level, text_of(name), &e) : -ENOTDIR; /* a file lists itself */
+        /* The listing of a file has one entry without a name. */
+        r = *name ? ufs_level_add(j->level, text_of(name), &e) : -ENOTDIR;
     }
     return r;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The stages of each kind of write to HDFS, with delete, mkdir, append and rename (hdfs_write.h). */
+/* Runs each kind of write to HDFS as a list of stages, and implements those of delete, mkdir, append and rename
+ * (hdfs_write.h). */
 #include <inttypes.h>
 
 #include "base/error.h"
@@ -10,7 +11,7 @@
 
 /* Chooses the name of the temporary file. The temporary file lies beside the key, so that it inherits the group and
  * the ACL of its directory. A symlink becomes a file that holds its target, which UFS_SYMLINK_XATTR repeats. */
-static void name_aside(struct hdfs_write *x)
+static void name_temporary(struct hdfs_write *x)
 {
     const char *key = x->job.key, *slash = strrchr(key, '/');
     struct text target = x->w->attributes.target;
@@ -48,8 +49,8 @@ static void on_swept(struct hdfs_job *j, int r)
         delete_key(hdfs_write_of(j));
 }
 
-/* Handles the listing of a directory that is to be deleted. The leftovers of killed writers must not prevent the
- * deletion of a directory. */
+/* Handles the listing of a directory that is to be deleted. If it holds only our hidden temporary files, which killed
+ * writers have left, those are deleted first. */
 static void on_content(struct hdfs_job *j, int r)
 {
     const json_t *list = hdfs_statuses(j->json);
@@ -74,7 +75,7 @@ static void on_deleted(struct hdfs_job *j, int r)
         hdfs_next(j, r);
 }
 
-static void on_victim(struct hdfs_job *j, int r)
+static void on_status_before_delete(struct hdfs_job *j, int r)
 {
     const struct ufs_write *w = hdfs_write_of(j)->w;
     bool wants_directory = strlen(j->key) < w->key.n;
@@ -90,12 +91,13 @@ static void on_victim(struct hdfs_job *j, int r)
 
 static void delete_key(struct hdfs_write *x)
 {
-    hdfs_call(&x->job, "GETFILESTATUS", x->job.key, on_victim);
+    hdfs_call(&x->job, "GETFILESTATUS", x->job.key, on_status_before_delete);
 }
 
 /* ---- rename ---- */
 
-/* Handles the check of the destination. A file keeps its identity, which shows a rename that has already happened. */
+/* Handles the status of a rename's destination. If it has the source's identity, an earlier attempt has done the
+ * rename. */
 static void on_destination(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
@@ -133,7 +135,7 @@ static void check_source(struct hdfs_write *x)
         hdfs_set_mode, hdfs_set_owner
 
 static void (*const stages[UFS_WRITE_KINDS][STAGES_MAX])(struct hdfs_write *x) = {
-    [UFS_WRITE_PUT] = {hdfs_stat_previous, name_aside, hdfs_create, FINISH_STAGES, hdfs_check_key, hdfs_move_in},
+    [UFS_WRITE_PUT] = {hdfs_stat_previous, name_temporary, hdfs_create, FINISH_STAGES, hdfs_check_key, hdfs_move_in},
     [UFS_WRITE_DELETE] = {delete_key},
     [UFS_WRITE_MKDIR] = {hdfs_stat_previous, make_directory, hdfs_reset_xattrs, hdfs_reset_acl, FINISH_STAGES},
     [UFS_WRITE_ATTRIBUTES] = {hdfs_stat_previous, FINISH_STAGES},

@@ -15,8 +15,8 @@
 
 #include "ufs/hdfs/hdfs_job.h"
 
-#define HDFS_DONE        1    /* a stage's result: the write has succeeded */
-#define HDFS_XATTR_BYTES 3000 /* a value travels in the URL, in hex */
+#define HDFS_DONE        1    /* a stage's result: the write has succeeded, so skip the other stages */
+#define HDFS_XATTR_BYTES 3000 /* the largest xattr value, since it travels in the URL, in hex */
 
 struct hdfs_write {
     struct hdfs_job job;
@@ -32,13 +32,13 @@ struct hdfs_write {
     struct ufs_entry made; /* the last status of `file` */
     json_t *previous, *acl,
         *xattrs;        /* The previous file's FileStatus, ACL entries and response to GETXATTRS. NULL: none. */
-    bool in_place;      /* the previous file itself gets the attributes */
+    bool in_place;      /* the attributes are set on the existing file, and no new one is written */
     bool foreign_write; /* the file that is changed in place has other content than expected */
     bool key_exists;
     size_t at; /* the progress of a stage; 0 at its start */
     json_t *listing;
     char user[HDFS_NAME_BYTES], group[HDFS_NAME_BYTES];
-    int result; /* a failure that is saved, with its message, during further checks */
+    int result; /* a failure that hdfs_keep() has saved while further requests check the outcome */
     char message[sizeof(((struct ufs_op *)0)->message)];
 };
 
@@ -77,7 +77,8 @@ void hdfs_move_in(struct hdfs_write *x);
 
 /* Runs the next stage if the result is 0, and otherwise ends the write. */
 void hdfs_next(struct hdfs_job *j, int result);
-/* Save a call's result and message, and restore them. */
+/* hdfs_keep() saves a call's result and message before further calls. hdfs_restore() puts the message back, and returns
+ * the result. */
 void hdfs_keep(struct hdfs_write *x, int result);
 int hdfs_restore(struct hdfs_write *x);
 /* Replaces *path by the formatted text, and returns it. */

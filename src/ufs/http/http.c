@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * http:// and https://: the files of a web server, read-only. Names come from index pages or a manifest, sizes from one HEAD a
- * file. A get compares ETag, time and size of its response before the first byte, since If-Match fails on weak ETags.
+ * The read-only driver of http:// and https://, for the files of a web server. Names come from index pages or a
+ * manifest, sizes from one HEAD a file. A get compares ETag, time and size of its response before the first byte, since
+ * If-Match fails on weak ETags.
  */
 #include <stdio.h>
 
@@ -54,7 +55,8 @@ static const char *manifest_of(const struct http_job *j)
 
 /* ---- requests ---- */
 
-/* Only the attachment's own server gets the authorization. */
+/* Sets the headers of a request. Only the attachment's own server gets the Authorization header, not one that it
+ * redirects to. */
 static void set_headers(struct web_job *web)
 {
     const struct http_store *s = web->op->ufs->impl;
@@ -195,7 +197,8 @@ static void http_get(struct ufs *u, struct ufs_op *op, struct text key, const st
 
 static void on_index(struct http_job *j, int r);
 
-/* Some servers refuse HEAD, or omit the size from its response. Then a GET of the first byte shows the size. */
+/* Handles the response to a stat. Some servers refuse HEAD, or omit the size from its response. Then a GET of the first
+ * byte shows the size. */
 static void on_stat(struct http_job *j, int r)
 {
     const struct ufs_http_request *q = &j->web.http;
@@ -234,7 +237,8 @@ static void on_head(struct ufs_op *op)
     struct ufs_entry *e = take(h->entry);
     j->running--;
     e->identity = op->entry.identity;
-    /* A manifest's missing file counts as left out. A name with blanks around it was only a guess. */
+    /* A file that the manifest names but the server lacks is reported as skipped (UFS_OTHER). Other missing names are
+     * dropped silently, also a manifest's name with blanks around it, which was only one reading of its line. */
     const bool padded = strchr(" \t", e->key.p[0]) || strchr(" \t", e->key.p[e->key.n - 1]);
     if (op->result == -ENOENT && (padded || !*manifest_of(j))) {
         e->type = 0;
@@ -296,7 +300,7 @@ static int read_names(struct http_job *j)
 
 static void on_index(struct http_job *j, int r)
 {
-    if (r == -ENOENT && *manifest_of(j)) /* a missing manifest says nothing about the files */
+    if (r == -ENOENT && *manifest_of(j)) /* a missing manifest must not look like a missing directory */
         r = -CV_UFS_FAILED;
     r = r ? r : read_names(j);
     j->web.op->entry = (struct ufs_entry){.type = UFS_DIRECTORY};

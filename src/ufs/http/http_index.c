@@ -124,7 +124,7 @@ static int emit_line(char *line, const char *directory, const struct http_names 
     int r = padded && skip(&exact, directory) && !strchr(exact, '/') ? emit_first_name(exact, out) : 0;
     *end = '\0';
     start = path_of(untag(start));
-    if (skip(&start, "http://") || skip(&start, "https://")) /* a whole URL may lead anywhere */
+    if (skip(&start, "http://") || skip(&start, "https://")) /* skip a whole URL, which may lead to any server */
         return r;
     return r >= 0 && skip(&start, directory) ? emit_first_name(start, out) : r;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The names of a web server's directory, from its index page or from a manifest. Both functions change the document. */
+/* Extracts the names in a web server's directory from its HTML index page or from a manifest. Both functions modify the
+ * document. */
 #pragma once
 
 #include "base/text.h"

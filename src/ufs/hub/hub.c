@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Opens an hf:// store (hub.h).
+ * Opens an hf:// store, a view of the Hugging Face Hub, and defines its table of operations (hub.h).
  *
  * A commit costs up to four requests to the Hub's API, and one more for each 1,000 files. A file costs one request to
  * /resolve/ for each worker that fetches it.

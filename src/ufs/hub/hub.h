@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * hf://: the Hugging Face Hub or a mirror of it, read-only. hf:// alone has all repositories, with the keys of hub_key.h.
- * hf://ORG/NAME@REVISION has the content of one commit. Only for this folder. Its files, from the top down:
+ * The read-only driver of hf://, for the Hugging Face Hub or a mirror of it. hf:// alone has all repositories, with the
+ * keys of hub_key.h. hf://ORG/NAME@REVISION has the content of one commit. This header is private to the folder. Its
+ * files, from the top down:
  *
  *      hub.c         the URI, the parameters and the table of operations
  *      hub_get.c     content, through cached links
@@ -31,7 +32,7 @@ struct hub {
     char commit[HUB_COMMIT_DIGITS + 1]; /* the commit from the URI or the parameter; "": neither has one */
 
     uint64_t paused_until_ns[HUB_LIMITS];
-    struct list resolving; /* gets that request a link from the Hub */
+    struct list resolving; /* gets that are requesting a signed download URL from the Hub */
     struct list links;     /* cached download links, the least recently used first */
     uint32_t link_count;
     struct list listing; /* jobs that request a page of a recursive listing */
@@ -53,8 +54,8 @@ struct hub_job {
     struct ufs_level *level; /* NULL: the job looks up key.path */
     struct buf query;
     uint32_t pages;
-    bool has_begun;      /* the job has begun to follow the recursive listing */
-    uint32_t last_page;  /* the page of the recursive listing that the job waits for */
+    bool has_begun;      /* the job has begun to wait for pages of the commit's recursive listing */
+    uint32_t last_page;  /* the last page of the commit's recursive listing that the job will wait for */
     uint32_t pages_seen; /* the pages that the recursive listing had at the job's last check */
     bool gated;
     char commit[HUB_COMMIT_DIGITS + 1];
@@ -62,7 +63,8 @@ struct hub_job {
     struct web_range range;
     uint64_t size; /* the file's size; UINT64_MAX: not known */
     bool by_link, checked;
-    bool wants_range;                 /* the response began far before the range */
+    /* Repeat with the signed URL and a Range header: the response began far before the range. */
+    bool wants_range;
     char etag[HUB_SHA256_DIGITS + 1]; /* hub_records.c: the ETag that a get expects; "": any */
     struct list link;    /* links the job into hub.resolving or hub.listing, or into the waiters of a job there */
     struct list waiters; /* jobs that wait for this job's link or page */
@@ -87,7 +89,8 @@ void hub_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *l);
 enum ufs_directory hub_directory(const struct ufs *u, struct text prefix);
 /* Requests the commit of the key's revision. */
 void hub_resolve_ref(struct hub_job *j, void (*then)(struct hub_job *j, int result));
-/* Call it in then(): stores the commit in j->commit. Returns false if the job retries, or has ended. */
+/* Call it in the then() of hub_resolve_ref(). Stores the commit in j->commit. Returns false if the job retries, or has
+ * ended. */
 bool hub_take_commit(struct hub_job *j, int result);
 /* Ends the job and returns true if the URI names a branch that is not pinned to a commit. */
 bool hub_job_lacks_commit(struct hub_job *j);
@@ -97,7 +100,7 @@ void hub_stat_record(struct hub_job *j);
 void hub_get_record(struct hub_job *j);
 
 /* --- hub_trees.c */
-/* A commit that the Hub has, and the pages of its recursive listing that have arrived. */
+/* The cached recursive listing of one commit, as far as its pages have arrived. */
 struct hub_tree {
     struct list link;
     struct hub_repository repository;
@@ -105,7 +108,7 @@ struct hub_tree {
     enum { HUB_TREE_PARTIAL, HUB_TREE_WHOLE, HUB_TREE_GIVEN_UP } state;
     struct buf query;    /* the query of the listing's next page */
     struct buf entries;  /* an array of struct hub_entry *; sorted by directory once the tree is whole */
-    uint32_t pages, run; /* pages received; pages that the next job waits for */
+    uint32_t pages, run; /* pages received; how many further pages the next job will wait for */
 };
 
 struct hub_entry {
@@ -115,16 +118,18 @@ struct hub_entry {
     char path[];
 };
 
-/* Returns the cached tree of a commit, or NULL. It is valid until the next call that makes or fills a tree. */
+/* Returns the cached listing of a commit, or NULL. It is valid until the next call that makes or fills any such
+ * listing. */
 struct hub_tree *hub_tree_find(struct hub *h, const struct hub_repository *r, struct text commit);
-/* Creates the tree of a commit, or finds the existing one. */
+/* Creates the cached listing of a commit, or finds the existing one. */
 struct hub_tree *hub_tree_make(struct hub *h, const struct hub_repository *r, struct text commit);
-/* Adds an entry to a tree. Errors: -ENOMEM. */
+/* Adds an entry to a commit's cached listing. Errors: -ENOMEM. */
 int hub_tree_add(struct hub_tree *t, struct text path, const struct ufs_entry *e);
-/* Notes that a page was added, the last one if next_query is empty. A tree that is too large is given up. */
+/* Records that a page was added to the cached listing; it was the last if next_query is empty. A listing that is too
+ * large is no longer cached. */
 void hub_tree_end_page(struct hub *h, struct hub_tree *t, struct text next_query);
 void hub_tree_give_up(struct hub_tree *t);
-/* Finds the entries of one directory of a whole tree. Returns how many. */
+/* Finds the entries of one directory in a commit's complete listing. Returns how many. */
 size_t hub_tree_directory(const struct hub_tree *t, struct text directory, struct hub_entry *const **ret);
 void hub_forget_trees(struct hub *h);
 
@@ -133,13 +138,15 @@ void hub_forget_trees(struct hub *h);
 struct hub_key hub_key_of(const struct ufs *u, struct text key);
 /* Creates the job for an operation. first() runs later, on the loop. */
 struct hub_job *hub_job_start(struct ufs_op *op, struct text key, void (*first)(struct hub_job *j));
-/* Begins j->url with the endpoint and the repository: "api/models/ORG/NAME" or "ORG/NAME", as the limit needs it. */
+/* Begins j->url with the endpoint and the repository: "api/models/ORG/NAME" for HUB_API, or "ORG/NAME" for
+ * HUB_RESOLVERS. */
 void hub_job_address(struct hub_job *j, enum hub_limit limit);
 /* Requests j->url as soon as the rate limit allows. */
 void hub_job_send(struct hub_job *j, enum ufs_verb verb, void (*then)(struct hub_job *j, int result));
 /* Runs j->step again at the time at_ns. */
 void hub_job_wake(struct hub_job *j, uint64_t at_ns);
-/* Runs j->step again when `requester` has its link or page, or after a second. Returns false if j has no time to wait. */
+/* Makes j wait for the download URL or listing page that `requester` is fetching. j->step runs again when that arrives,
+ * or after a second. Returns false if j has no time left to wait. */
 bool hub_job_wait_for(struct hub_job *j, struct hub_job *requester);
 /* Wakes the jobs that wait for j. */
 void hub_job_release_waiters(struct hub_job *j);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the content of files. The Hub redirects such a request to a signed link, and limits the rate of these requests.
- * So one get of a file requests the link, the others wait for it, and all use it until its server refuses it. The ETag
- * there is not the file's identity. The commit in the URL is, so a get compares commit and size before the first byte. */
+/* Downloads files from the Hugging Face Hub. The Hub redirects such a request to a signed URL (a *link*), and limits
+ * the rate of these requests. So one get of a file requests the link, the others wait for it, and all use it until its
+ * server refuses it. That server's ETag does not identify the file, but the commit does. So a get compares commit and
+ * size before the first byte. */
 #include <stdio.h>
 
 #include "base/bound.h"
@@ -78,15 +79,15 @@ static int on_piece(struct web_job *web, const void *p, size_t n)
     return r < 0 ? r : web_range_give(&j->range, web->op, p, n);
 }
 
-/* Servers report an expired link in many ways, so any failure but 429 drops the link. Returns whether the request had
- * such a link. */
+/* Drops the cached signed URL after any failure but 429, because servers report an expired URL in many ways. Returns
+ * whether the request had used a cached URL and failed so. */
 static bool drop_bad_link(struct hub_job *j)
 {
     const struct ufs_http_request *q = &j->web.http;
     struct link *l = find_link(hub_of(j), j->text);
     if (!j->by_link || q->status / 100 == 2 || q->status == 429)
         return false;
-    if (l && strcmp(l->url, ufs_string(&j->url)) == 0) /* otherwise another get has a new link already */
+    if (l && strcmp(l->url, ufs_string(&j->url)) == 0) /* keep a newer URL that another get has cached */
         forget_link(hub_of(j), l);
     return true;
 }
@@ -169,7 +170,7 @@ static void get_key(struct hub_job *j)
         j->range.left ? get_content(j) : web_job_end(&j->web, 0);
 }
 
-/* The identity of a ref is its content, so reading it needs no Hub. */
+/* For a ref, the expected ETag is the commit, which is also the file's content. So that read needs no request. */
 void hub_get(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs_identity *id, uint64_t offset,
              uint64_t n)
 {

@@ -134,8 +134,8 @@ static void on_response(struct web_job *web)
 
 /* ---- the request ---- */
 
-/* Only the attachment's own server gets the token. That server may sign a link for the requested range only, so we send
- * it no range. */
+/* Sets the headers of a request. Only the Hub itself gets the token, not a server that it redirects to. The Hub
+ * normally gets no Range header, since it may sign a download URL for that range only. */
 static void set_headers(struct web_job *web)
 {
     struct hub_job *j = job_of(web);
@@ -228,8 +228,8 @@ static void release(struct web_job *web)
     free(j);
 }
 
-/* Resumes a job that has waited. If the parameters have changed during the wait, the job moves to another struct
- * hub. */
+/* Resumes a job that has waited. If the attachment's parameters have changed during the wait, the job first moves to
+ * the ufs with the new ones. */
 static void resume_job(struct web_job *web)
 {
     struct hub_job *j = job_of(web);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The keys of hf://. They have the layout of the cache of huggingface_hub, so a mount is a valid HF_HUB_CACHE:
+ * Parses the keys of hf://, the store for the Hugging Face Hub. They have the layout of the cache of huggingface_hub,
+ * so a mount is a valid HF_HUB_CACHE:
  *
  *      models--ORG--NAME/refs/main                 a file that holds the commit. It changes when the branch moves
  *      models--ORG--NAME/snapshots/COMMIT/PATH     the content. It never changes
@@ -19,7 +20,8 @@
 #define HUB_RECORDS_FOLDER  ".records"
 #define HUB_RECORD_REFS     "refs"
 #define HUB_RECORD_ALL_REFS "refs+prs"
-/* This record is empty, unless the attachment may not read the repository's files. */
+/* The name of the record that says why the attachment may not read the repository's files. It is empty if they are
+ * readable. */
 #define HUB_RECORD_DENIAL "denial"
 
 struct hub_repository {
@@ -29,7 +31,7 @@ struct hub_repository {
 
 struct hub_key {
     enum hub_part {
-        HUB_NOTHING, /* no hub has such a key */
+        HUB_NOTHING, /* the key is malformed, so no such file can exist */
         HUB_RECORDS,
         HUB_TOP,
         HUB_REPOSITORY,

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Revisions and directories, from the Hub's API. The identity of a file is its SHA-256, or its id in git if it is a small one. */
+/* Resolves revisions, and lists and looks up files, through the Hugging Face Hub's API. A file's ETag is its SHA-256,
+ * or for a small file its id in git. */
 #include <jansson.h>
 #include <stdio.h>
 
@@ -9,9 +10,10 @@
 #include "attachment/attachment_commit.h"
 
 #define PAGES_MAX 10000 /* the most pages of one directory; only a server whose pages repeat has more */
-#define RUN_MIN   4u    /* pages of a recursive listing that a job waits for; see follow_tree() */
-#define RUN_MAX   16u
-#define NO_HUB    "the answer is not that of a Hub: check the parameter endpoint"
+/* The least number of pages of a commit's recursive listing that a lookup waits for; see follow_tree(). */
+#define RUN_MIN 4u
+#define RUN_MAX 16u
+#define NO_HUB  "the answer is not that of a Hub: check the parameter endpoint"
 
 static const struct ufs_entry directory = {.type = UFS_DIRECTORY},
                               final = {.type = UFS_DIRECTORY, .identity.etag = FINAL_ETAG};
@@ -142,7 +144,7 @@ static void on_page(struct hub_job *j, int r)
 {
     if (retries(j))
         return;
-    if (r < 0) /* a directory that is not found must not count as empty for ever */
+    if (r < 0) /* fail, or the directory would be cached as empty for ever */
         return web_job_end(&j->web, r == -ENOENT && j->level ? -CV_UFS_FAILED : r);
     json_t *page cleanup(json_decrefp) = document_of(j);
     if (!json_is_array(page) || ++j->pages > PAGES_MAX)
@@ -199,7 +201,8 @@ static int add_page(struct hub_tree *t, const json_t *page)
     return r;
 }
 
-/* If the server cannot list recursively, the directories are listed one by one. A page that is not found says nothing about a file. */
+/* Handles a page of a commit's recursive listing. If the server cannot list recursively, the directories are listed one
+ * by one. A 404 here does not show that the wanted file is missing. */
 static void on_tree_page(struct hub_job *j, int r)
 {
     const struct ufs_http_request *q = &j->web.http;
@@ -215,14 +218,14 @@ static void on_tree_page(struct hub_job *j, int r)
     if (!t) {
         j->step = request_page;
     } else if (t->state == HUB_TREE_PARTIAL &&
-               t->pages == j->pages_seen) { /* if the counts differ, the tree was evicted during the request */
+               t->pages == j->pages_seen) { /* if not, the cached listing was evicted during the request */
         add_page(t, page) < 0 ? hub_tree_give_up(t) : hub_tree_end_page(hub_of(j), t, ufs_text(&j->next_query));
     }
     hub_job_wake(j, 0);
 }
 
-/* Fills the job's result from a cached tree. Git has no empty directories. So a tree that shows one is not from a
- * recursive listing. */
+/* Fills the job's result from a commit's cached listing. If that shows the directory as empty, requests the directory
+ * itself: Git has no empty directories, so the server did not really list recursively. */
 static void respond_from_tree(struct hub_job *j, const struct hub_tree *t)
 {
     struct hub_entry *const *entries;
@@ -256,9 +259,9 @@ static struct hub_job *lister_for(const struct hub_job *j)
     return NULL;
 }
 
-/* Advances the recursive listing of a commit. Each job that needs a directory advances the recursive listing by some
- * pages. If that does not finish the listing, the job requests its own directory. So one file of a huge data set
- * costs few requests, and all its directories cost little more than that listing. */
+/* Serves a job that needs one directory from the commit's recursive listing. Each such job advances that listing by
+ * some pages. If that does not finish it, the job requests its own directory. So one file of a huge data set costs few
+ * requests, and all its directories cost little more than the recursive listing. */
 static void follow_tree(struct hub_job *j)
 {
     struct hub_tree *t = hub_tree_find(hub_of(j), &j->key.repository, j->key.revision);
@@ -343,7 +346,7 @@ void hub_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *l)
 
 /* ---- the check ---- */
 
-/* Handles the response to the access check, which a mirror need not support. */
+/* Handles the response to the access check. A 404 counts as success, since a mirror need not support the check. */
 static void on_access(struct hub_job *j, int r)
 {
     if (!retries(j))
@@ -367,7 +370,8 @@ static void on_checked_revision(struct hub_job *j, int r)
     j->gated ? hub_job_wake(j, 0) : web_job_end(&j->web, 0);
 }
 
-/* Handles the response to whoami. Any refusal but that of the token shows that a server is there. */
+/* Handles the response to whoami, which checks that the Hub is reachable. Only a refusal of our token, or a fault, is
+ * an error. */
 static void on_whoami(struct hub_job *j, int r)
 {
     const int status = j->web.http.status;

@@ -2,8 +2,9 @@
 /*
  * Presents responses of the Hub's API as files, so that a gateway can pass them on, and the workers cache them like any file.
  *
- * The leader needs a file's size, and a worker then fetches it. The record of a commit has counters that change between two
- * requests, so its file has a fixed size and is padded with blanks. The other records are identified by their content.
+ * Such a file is a *record*. The leader first needs its size, and a worker fetches it later. The API's response for a
+ * commit has counters that change between those two requests, so its file has a fixed size and is padded with blanks.
+ * The other records are identified by their content.
  */
 #include <inttypes.h>
 #include <jansson.h>
@@ -15,7 +16,7 @@
 #include "ufs/ufs_text.h"
 
 #define COMMIT_BYTES (128u << 10)
-#define ATTEMPTS_MAX 2 /* few attempts: a gateway does without the record of a commit, and its client is waiting */
+#define ATTEMPTS_MAX 2 /* few, because a client is waiting, and a gateway can do without a commit's record */
 
 static bool is_of_commit(const struct hub_job *j)
 {
@@ -42,8 +43,8 @@ static void drop_largest(json_t *record)
     json_object_del(record, largest);
 }
 
-/* Builds the record's content from the response. The gateway lists the files of a commit itself. Errors:
- * -CV_BAD_MESSAGE; -ENOMEM. */
+/* Builds a record's file content from the API's response. Removes the list of files, which the gateway makes itself.
+ * Errors: -CV_BAD_MESSAGE; -ENOMEM. */
 static int take_response(const struct hub_job *j, struct buf *ret)
 {
     json_t *record cleanup(json_decrefp) = json_loadb(ufs_string(&j->web.response), j->web.response.n, 0, NULL);
@@ -64,8 +65,8 @@ static struct ufs_entry entry_of(const struct hub_job *j, const struct buf *cont
     return e;
 }
 
-/* Handles the response for a record. Returns false if the job retries, or has ended. A mirror need not support
- * auth-check. */
+/* Turns the API's response into a record's file content. Returns false if the job retries, or has ended. A 404 of
+ * auth-check counts as access, since a mirror need not support it. */
 static bool take_content(struct hub_job *j, int r, struct buf *ret)
 {
     if (web_is_passing(&j->web.http) && j->web.attempts < ATTEMPTS_MAX && web_job_retry(&j->web))

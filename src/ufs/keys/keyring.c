@@ -16,7 +16,7 @@
 #define FAULT_NS     (100 * NS_PER_MS) /* the pause after a transient failure, doubled for each further one in a row */
 #define FAULTS_MAX   4u
 #define VAIN_MAX     4u
-#define REFUSALS_MAX 4u /* refusals of one request: a token service returns a new token each time, even a useless one */
+#define REFUSALS_MAX 4u /* the most refusals of one request. A token service may return new, useless tokens for ever */
 
 static void renew(struct loop_timer *timer);
 
@@ -88,7 +88,7 @@ static void fail(struct keyring_waiter *w, int result)
         snprintf(why, sizeof(why), "%.120s: its keys did not come in time", k->u->uri);
     w->transient = k->source && (result == -CV_UNREACHABLE || result == -CV_DEADLINE);
     w->pause_ms = k->faults ? (uint32_t)((max(next_fetch_ns(k, true), now) - now) / NS_PER_MS + 1) : 0;
-    if (w->transient) /* the store has had no new keys to refuse */
+    if (w->transient) /* restart the count of refusals, since no new keys could be tried */
         w->refusals = 0;
     w->done(w, result, why);
 }
@@ -102,7 +102,7 @@ static void refuse(struct keyring_waiter *w)
         fail(w, !failed || is_transient(failed) ? -CV_UNREACHABLE : -EACCES);
 }
 
-/* All waiters continue with the current keys, or fail. */
+/* Wakes all waiting requests after a fetch. Each continues with the current keys, or fails. */
 static void notify_waiters(struct keyring *k)
 {
     struct list waiting = LIST_INIT(waiting);
@@ -125,7 +125,8 @@ static void fetch_done(struct io_op *io, int result)
     k->failed = result;
     if (result == 0 && k->response.expires_s && k->response.expires_s <= (int64_t)(clock_wall_ns() / NS_PER_S)) {
         snprintf(k->fetch.why, sizeof(k->fetch.why), "those that came have expired already: is the clock right?");
-        k->failed = -CV_UNREACHABLE; /* a metadata service hands out its old keys while it cannot get new ones */
+        /* Transient: a metadata service returns its old keys while it cannot get new ones. */
+        k->failed = -CV_UNREACHABLE;
     }
     k->faults = is_transient(k->failed) ? min(k->faults + 1, FAULTS_MAX) : 0;
     if (k->failed == 0) {
@@ -201,7 +202,8 @@ bool keyring_wait(struct keyring *k, struct keyring_waiter *w)
     if (!k->source)
         return false;
     int64_t left = ufs_keys_exist(&k->now) ? left_s(k) : 0;
-    bool soon = k->failed && clock_ns() < next_fetch_ns(k, left <= 0); /* the source has just failed */
+    /* A fetch has just failed, so it is too soon for another. */
+    bool soon = k->failed && clock_ns() < next_fetch_ns(k, left <= 0);
     if (left <= (int64_t)k->early_s && !soon)
         fetch_keys(k);
     k->used |= left > 0;
@@ -214,7 +216,8 @@ bool keyring_wait(struct keyring *k, struct keyring_waiter *w)
     return true;
 }
 
-/* Requests newer parameters from the owner of the ufs, which alone can replace given keys. */
+/* Asks the owner of the ufs for newer parameters, the only way to replace fixed keys. Returns true if w now waits for
+ * them. */
 static bool request_newer_keys(struct keyring *k, struct keyring_waiter *w)
 {
     bool first = list_empty(&k->waiting);
@@ -235,7 +238,8 @@ void keyring_news(struct keyring *k)
     list_append_all(&waiting, &k->waiting);
     while (!list_empty(&waiting)) {
         struct keyring_waiter *w = list_entry(waiting.next, struct keyring_waiter, link);
-        bool late = !k->u->next && !w->requested; /* the parameters may be older than this waiter's refusal */
+        /* Ask again: the owner may have checked before this request was refused. */
+        bool late = !k->u->next && !w->requested;
         keyring_leave(w);
         w->transient = false;
         if (late)

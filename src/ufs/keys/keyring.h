@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The credentials that sign the requests to a store. Given keys stay. Keys from a source are fetched at the first
- * request, before they expire, and when the service refuses them. One fetch serves all waiters. If the source has a
- * transient fault, the waiter gets -CV_UNREACHABLE, and retries as after a fault of the store. Owner: the loop of the
- * ufs. */
+/* Caches and renews the credentials (*keys*) that sign the requests to a store. Keys from parameters never change. Keys
+ * from a provider are fetched at the first request, before they expire, and when the service refuses them. One fetch
+ * serves all waiting requests. If the provider has a transient fault, a request gets -CV_UNREACHABLE, and retries as
+ * after a fault of the store. Owner: the loop of the ufs. */
 #pragma once
 
 #include "io/loop.h"
@@ -31,7 +31,7 @@ struct keyring_waiter {
 
 struct keyring {
     struct ufs *u;
-    struct keys_share *source; /* NULL: the keys are given */
+    struct keys_share *source; /* the credential provider; NULL: fixed keys from parameters */
     struct ufs_keys now;       /* the current keys; empty: requests are unsigned, or no keys were fetched yet */
     uint64_t generation;       /* the version of `now`, which counts the successful fetches */
     uint64_t requested_ns, early_s;
@@ -44,7 +44,7 @@ struct keyring {
     struct loop_timer renewal;
     struct list waiting; /* the waiting requests, linked by keyring_waiter.link */
     struct io_op work;
-    struct keys_fetch fetch; /* the file thread owns this field and the next during a fetch */
+    struct keys_fetch fetch; /* during a fetch, only the file thread may use this field and the next */
     struct ufs_keys response;
 };
 
@@ -59,11 +59,12 @@ void keyring_fini(struct keyring *k);                          /* no waiter and 
  * notified. */
 bool keyring_wait(struct keyring *k, struct keyring_waiter *w);
 
-/* Reports that the service has refused the keys of w->generation. Returns true if other keys may exist. Then w is
- * notified. */
+/* Reports that the service has refused the keys that signed w's request. Returns true if other keys may exist. Then w
+ * waits, and w->done() runs later. */
 bool keyring_refused(struct keyring *k, struct keyring_waiter *w);
 
-/* Notifies the waiters whose given keys were refused that newer parameters (u->next) exist, or that none do. */
+/* Wakes the requests whose fixed keys were refused, once the owner of the ufs has replaced the parameters (u->next) or
+ * has found no newer ones. */
 void keyring_news(struct keyring *k);
 
 /* Cancels the wait of w without a notification. */

@@ -173,7 +173,7 @@ int keys_of_failure(int status, struct text document, char *why, size_t size)
     return is_transient(status, code) ? -CV_UNREACHABLE : -EACCES;
 }
 
-/* An instance reports with "200 OK" that it may not assume its role. */
+/* A "200 OK" without keys can be a refusal: that is how an instance reports that it may not assume its role. */
 int keys_of_response(int status, struct text document, keys_parse_fn *parse, struct ufs_keys *ret, char *why,
                      size_t size)
 {
@@ -251,7 +251,7 @@ int keys_sign_jwt(json_t *header, json_t *claims, const char *pem, struct buf *o
 {
     unsigned char signature[SIGNATURE_MAX];
     size_t n = sizeof(signature);
-    char no_password[] = ""; /* otherwise OpenSSL would prompt at the terminal */
+    char no_password[] = ""; /* an empty password keeps OpenSSL from prompting at the terminal */
     print_json(out, header);
     ufs_print(out, ".");
     print_json(out, claims);

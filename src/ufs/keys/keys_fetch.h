@@ -44,8 +44,8 @@ int keys_fetch_http(struct keys_fetch *f, struct keys_request q, int *ret_status
 /* Interprets an unsuccessful response, and copies the service's message to `why`. Returns -CV_UNREACHABLE for a
  * transient fault, else -EACCES. */
 int keys_of_failure(int status, struct text document, char *why, size_t size);
-/* keys_of_response() reads the keys in a response with such a parser. Errors: those of keys_of_failure(); a success
- * without keys is -CV_UNREACHABLE. */
+/* keys_of_response() takes the credentials from a token service's response, with a keys_parse_fn. Errors: those of
+ * keys_of_failure(); a success without keys is -CV_UNREACHABLE. */
 typedef int keys_parse_fn(struct text document, struct ufs_keys *ret, char *why, size_t size);
 int keys_of_response(int status, struct text document, keys_parse_fn *parse, struct ufs_keys *ret, char *why,
                      size_t size);
@@ -66,8 +66,9 @@ struct keys_instance {
 };
 int keys_of_instance(const struct keys_instance *in, struct ufs_keys *ret, char *why, size_t size);
 
-/* Appends the parameter metadata_endpoint, or else the variable, without a final '/'. There is no default address,
- * because anybody might respond there. `variable` may be NULL. Errors: -EINVAL. */
+/* Appends the address of the cloud's metadata service, without a final '/'. It comes from the parameter
+ * metadata_endpoint, or else from `variable`, which may be NULL. There is no default address, because anybody might
+ * respond there. Errors: -EINVAL. */
 int keys_metadata_address(struct keys_fetch *f, const char *variable, struct buf *url);
 /* Appends a URL without its final '/'. A URL without a scheme gets `scheme`. */
 void keys_print_base(struct buf *url, const char *scheme, const char *given);

@@ -29,7 +29,7 @@ static int on_progress(void *user, curl_off_t a, curl_off_t b, curl_off_t c, cur
     return stop && atomic_load(stop);
 }
 
-/* Picks Kerberos' error from libcurl's trace. Only libcurl's trace has Kerberos' own reason for a failure. */
+/* Extracts the Kerberos error from libcurl's debug trace, the only place that has the real reason for a failure. */
 static int on_trace(CURL *e, curl_infotype type, char *p, size_t n, void *reason)
 {
     const char *failed = type == CURLINFO_TEXT && n > 4 && memcmp(p, "gss_", 4) == 0 ? memchr(p, ':', n) : NULL;
@@ -83,7 +83,7 @@ int keys_http(const struct keys_request *q, int *ret_status, struct buf *ret, ch
     struct buf response = {0};
     long status = 0;
     char reason[REASON_BYTES] = "";
-    const int shown = (int)min(strcspn(q->url, "?"), (size_t)200); /* a query may be a secret */
+    const int shown = (int)min(strcspn(q->url, "?"), (size_t)200); /* messages omit the query, which may be a secret */
     if (strncasecmp(q->url, "http://", strlen("http://")) != 0 &&
         strncasecmp(q->url, "https://", strlen("https://")) != 0 && strstr(q->url, ":/")) {
         snprintf(why, size, "'%.*s' is no URL of HTTP", shown, q->url);

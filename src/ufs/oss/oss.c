@@ -106,7 +106,7 @@ static void sign(struct bucket_job *j, const char *host, const char *path, const
 
 static int build(struct bucket_job *j)
 {
-    if (j->kind == BUCKET_GET) /* else a range beyond the end brings the whole object */
+    if (j->kind == BUCKET_GET) /* without this header, a range beyond the end returns the whole object */
         bucket_headers_add(&j->headers, ALIBABA "range-behavior: standard");
     return s3_build_with(j, sign);
 }
@@ -118,8 +118,8 @@ static bool can_hold(const char *line)
     return !ufs_begins(line, AMAZON "website-") && !ufs_begins(line, BUCKET_GRANT);
 }
 
-/* An upload in parts takes its ACL at the end. Until then, the ACL follows the upload's id after a colon. This
- * function moves the ACL to x->names. */
+/* Moves the ACL from the end of an upload id to x->names. OSS takes a multipart upload's ACL only at COMPLETE, so until
+ * then we carry it in the id, after a colon. */
 static void split_upload_id(struct bucket_write *x)
 {
     char *colon = strchr(x->w->upload_id.p, ':'); /* the id is the write's own copy, so it may be changed */
@@ -130,7 +130,8 @@ static void split_upload_id(struct bucket_write *x)
     ufs_print(&x->names, "%s", bucket_translate(acls, colon + 1) ?: "private");
 }
 
-/* Drops the lines that OSS cannot hold. A description that came from OSS keeps them all. */
+/* Builds a write's request as for S3, without the headers that OSS cannot store. Headers that came from OSS are all
+ * kept. */
 static int request(struct bucket_write *x)
 {
     const bool own = x->origin == BUCKET_SAME_PLACE || x->origin == BUCKET_SAME_SERVICE;
@@ -164,7 +165,8 @@ static int written(struct bucket_write *x, int result)
 
 /* ---- responses ---- */
 
-/* Parses the error of a refused HEAD. A refused HEAD has its error document in a header. */
+/* Parses the error of a refused HEAD. Its response has no body, so OSS sends the error document in a header, in
+ * Base64. */
 static void read_error_header(struct bucket_job *j, struct text base64)
 {
     unsigned char document[3 * 512];
@@ -196,7 +198,8 @@ static void header(struct bucket_job *j, struct text name, struct text value)
     bucket_meta_note(&j->seen, (struct text){line, (uint32_t)strcspn(line, ":")}, text_of(bucket_line_value(line)));
 }
 
-/* Translates a response of OSS. On its own domains OSS adds a Content-Disposition that the object does not have. */
+/* Translates a response of OSS. Removes the Content-Disposition that OSS adds on its own domains, since the object does
+ * not have it. */
 static bool on_response(struct bucket_job *j)
 {
     if (*bucket_headers_value(&j->seen, ALIBABA "force-download") &&
@@ -251,7 +254,7 @@ static int oss_open(struct ufs *u, struct bucket *b, char *message, size_t size)
 {
     struct s3 *s = container_of(b, struct s3, bucket);
     char region[sizeof(s->region)], endpoint[100];
-    if (ufs_param_preset(u, "region", "") < 0) /* the default region is Amazon's */
+    if (ufs_param_preset(u, "region", "") < 0) /* override the default, which is a region of AWS */
         return -ENOMEM;
     find_region(u, region, sizeof(region));
     if (!*region || region[strspn(region, UFS_ALPHANUMERIC "-")])

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The dialect of Alibaba's Object Storage Service. It has the requests and documents of S3, with other names of headers, and its own
- * signature (V4). It has no If-Match on writes, and heeds x-oss-forbid-overwrite only in buckets without versioning.
+ * Translates the bucket driver's requests (bucket.h) for Alibaba's Object Storage Service. OSS has the requests and
+ * documents of S3, with other names of headers, and its own signature (V4). It has no If-Match on writes, and heeds
+ * x-oss-forbid-overwrite only in buckets without versioning.
  */
 #pragma once
 

@@ -120,7 +120,7 @@ static struct text without_comment(struct text value, int setting)
 
 struct parser {
     struct aws_profile *p;
-    bool services;       /* the wanted section is one of services */
+    bool services;       /* the wanted section is a [services NAME], not a profile */
     bool inside, common; /* the parser is in the wanted section; in [DEFAULT], which all sections inherit */
     struct text parent;  /* the last setting, if it had no value: indented lines are its own settings */
     uint32_t seen;       /* a bit for each setting of this section */
@@ -391,7 +391,8 @@ const char *aws_profile_region(const struct aws_profile *p)
                ?: setting_of(p, AWS_SETTING_REGION, "AWS_DEFAULT_REGION");
 }
 
-/* The forms are those of the SDKs' endpoint rules. In GovCloud, the plain address of STS is its FIPS endpoint. */
+/* The host names follow the endpoint rules of the AWS SDKs. In GovCloud, the plain address of STS is its FIPS
+ * endpoint. */
 bool aws_profile_url(const struct aws_profile *p, const char *service, const char *region, char *out, size_t size)
 {
     const bool fips = aws_is_true(setting_of(p, AWS_SETTING_FIPS, "AWS_USE_FIPS_ENDPOINT"));

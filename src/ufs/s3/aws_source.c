@@ -65,7 +65,7 @@ struct role {
     const char *arn, *session, *external_id, *seconds;
     const char *token_file;          /* a web identity's token, which authenticates the request */
     const struct ufs_keys *keys;     /* without a token file, these keys sign the request */
-    const struct aws_profile *first; /* the selected profile, which may name the service; may be NULL */
+    const struct aws_profile *first; /* the attachment's own profile, which may name the STS endpoint; may be NULL */
 };
 
 static void build_form(const struct role *role, const char *token, struct buf *form)

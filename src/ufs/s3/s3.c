@@ -104,7 +104,7 @@ static bool go_to_region(struct bucket_job *j, const char *region)
     j->redirected = true;
     if (j->probes_reason)
         j->kind = BUCKET_STAT;
-    if (strcmp(region, s->region) != 0) { /* otherwise another request has just corrected the region */
+    if (strcmp(region, s->region) != 0) { /* equal if another request has just corrected the region */
         if (s->bucket.place.aws && bucket_place_move(&s->bucket.place, region, s->bucket.name,
                                                      s->addressing == S3_BY_HOST, why, sizeof(why)) < 0)
             return false;
@@ -123,7 +123,8 @@ static void header(struct bucket_job *j, struct text name, struct text value)
     bucket_meta_note(&j->seen, name, value);
 }
 
-/* Parses the error in a response. S3 sends "200 OK" before it copies or completes. An error may follow. */
+/* Parses the error in a response. For a copy or a COMPLETE, S3 sends "200 OK" before it does the work, so the error may
+ * be in the body of a 200. */
 bool s3_read_error(struct bucket_job *j)
 {
     struct ufs_http_request *q = &j->http;
@@ -190,7 +191,7 @@ int s3_open_keys(struct ufs *u, struct s3 *s, keys_fetch_fn *fetch, char *messag
                    ? 0
                    : ufs_refuse(message, size, "credentials '%s': expected profile, web-identity, instance or none",
                                 source);
-    if (!*access && !*secret) { /* a token belongs to its pair, so given keys never get the environment's */
+    if (!*access && !*secret) { /* only then use the environment: its session token is valid only with its own keys */
         access = ufs_take_variable(u, "AWS_ACCESS_KEY_ID");
         secret = keys_environment("AWS_SECRET_ACCESS_KEY");
         token = *token ? token : keys_environment("AWS_SESSION_TOKEN");

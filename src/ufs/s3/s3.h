@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The dialect of Amazon S3 and of the services that speak its protocol.
+ * Translates the bucket driver's requests (bucket.h) for Amazon S3 and the services that speak its protocol. Its files:
  *
  *      s3.c          opens a bucket; its keys; responses and errors
  *      s3_write.c    the requests of writes; s3_parts.c: the documents of uploads in parts
@@ -28,7 +28,7 @@ static inline struct s3 *s3_of(const struct bucket_job *j)
 
 extern const struct bucket_dialect s3_dialect;
 
-/* OSS shares these parts of the dialect. */
+/* The OSS dialect uses the declarations below too. */
 extern const struct bucket_code s3_codes[];
 int s3_open_place(struct ufs *u, struct s3 *s, char *message, size_t size);
 /* Sets up the keyring with the given keys, or else with the provider `fetch`. */

@@ -4,8 +4,8 @@
 #include "ufs/s3/s3.h"
 #include "ufs/s3/s3_sign.h"
 
-/* Signs a request without hashing its body. An MD5 or a CRC protects a body: a second hash of it would cost as much
- * again. */
+/* Signs a request with UNSIGNED-PAYLOAD. An MD5 or a CRC already protects the body, and a second hash would cost as
+ * much again. */
 static void sign_for_amazon(struct bucket_job *j, const char *host, const char *path, const char *query)
 {
     const struct s3 *s = s3_of(j);

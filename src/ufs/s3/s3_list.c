@@ -4,7 +4,7 @@
 
 #include "ufs/s3/s3.h"
 
-/* Signing needs the parameters in ascending order of name. */
+/* Builds the query of ListObjects, with its parameters in ascending order for signing. */
 void s3_list_query(const struct bucket_job *j, struct buf *query)
 {
     if (j->op->as_of_ns)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parsing that the listings of objects and of versions share. */
+/* Parses the parts that S3's listings of objects and of versions have in common: an entry's properties, and encoded
+ * keys. */
 #include <stdio.h>
 
 #include "ufs/s3/s3.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The XML documents of uploads in parts. */
+/* Parses and builds the XML documents of S3's multipart uploads. */
 #pragma once
 
 #include "ufs/ufs_impl.h"

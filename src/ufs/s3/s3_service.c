@@ -83,9 +83,9 @@ static const struct s3_service services[] = {
 static int preset_endpoint(struct ufs *u, const struct s3_service *s, char *message, size_t size)
 {
     char endpoint[2 * LABEL_MAX];
-    int r = ufs_param_preset(u, s->host_param, ""); /* the default region is Amazon's */
+    int r = ufs_param_preset(u, s->host_param, ""); /* override the default, which is a region of AWS */
     const char *label = ufs_param(u, s->host_param);
-    if (strncmp(label, "oss-", strlen("oss-")) == 0) /* Alibaba writes its regions both ways */
+    if (strncmp(label, "oss-", strlen("oss-")) == 0) /* Alibaba writes a region with or without "oss-" */
         label += strlen("oss-");
     if (!*label || strlen(label) > LABEL_MAX || label[strspn(label, "abcdefghijklmnopqrstuvwxyz0123456789-")]) {
         snprintf(message, size, "%s:// needs the bucket's %s: --param %s=%s", s->scheme, s->host_param, s->host_param,

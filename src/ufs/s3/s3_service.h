@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The services that have a scheme of their own, and how they differ from Amazon S3. s3_service.c names the sources. */
+/* Describes the S3-compatible services that have their own URI scheme, such as oss:// and r2://, and how they differ
+ * from Amazon S3. s3_service.c cites their documentation. */
 #pragma once
 
 #include "ufs/ufs_impl.h"
 
 struct s3_service {
     const char *scheme;
-    const char *host_before, *host_param, *host_after; /* the endpoint, around the value of a parameter */
-    const char *example;                               /* an example for the value of host_param */
+    /* The endpoint's host is host_before, the value of the parameter host_param, and host_after. */
+    const char *host_before, *host_param, *host_after;
+    const char *example; /* an example for the value of host_param */
     struct ufs_param presets[3];
     bool bucket_has_appid;
     bool unpacks; /* The service decompresses gzip objects unless a request accepts gzip. A HEAD need not show that. */

@@ -1,16 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ListObjectVersions: lists for each key the version that was the newest at op->as_of_ns.
+ * Lists a versioned S3 bucket as it was at op->as_of_ns: for each key, takes the newest version of that time from
+ * ListObjectVersions.
  *
  * A key's versions come newest first, and may continue in the next page. There they are skipped, since their key is the
- * last one of the previous page. That is why a deleted key is an entry too, without a type.
+ * last entry of the previous page. For that to work, a deleted key gets an entry too, without a type.
  */
 #include <stdio.h>
 
 #include "base/error.h"
 #include "ufs/s3/s3.h"
 
-/* Parameters in ascending order of name. Our token is the version's marker, a newline, and the key's marker. */
+/* Builds the query of ListObjectVersions, with its parameters in ascending order for signing. j->token has the
+ * version-id-marker, a newline, and the key-marker. */
 void s3_versions_query(const struct bucket_job *j, struct buf *query)
 {
     if (j->kind == BUCKET_VERSIONING)
@@ -116,7 +118,8 @@ static void keep_newest(struct bucket_page *p)
     p->count = n;
 }
 
-/* Parses the bucket's versioning status. With suspended versioning, an overwrite destroys the version "null". */
+/* Succeeds only if the bucket's versioning is enabled. With suspended versioning, an overwrite would destroy the
+ * version "null". */
 static int read_versioning(struct text document)
 {
     char status[16];

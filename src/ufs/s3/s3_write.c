@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests of writes to S3. In listings of parts and uploads, x->token holds a struct s3_marker. */
+/* Builds the requests that write to S3, and interprets their responses. In listings of parts and uploads, x->token
+ * holds a struct s3_marker. */
 #include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -94,7 +95,8 @@ static void add_condition(struct bucket_write *x)
         bucket_headers_add(&x->call.headers, "%s", service->no_overwrite);
 }
 
-/* Adds the object's headers to the request. Names from other stores may differ in their case alone. */
+/* Adds the object's headers to the request. Of names that differ only in case, which other stores allow, all but the
+ * first are dropped. */
 static void add_description(struct bucket_write *x)
 {
     char name[256];
@@ -140,7 +142,7 @@ static void add_trailer(struct bucket_write *x)
     ufs_print(&c->before, "%" PRIx64 "\r\n", x->body.size);
     ufs_print(&c->after, BEFORE_CRC "AAAAAA==\r\n\r\n");
     x->body.summed = fill_trailer;
-    fill_trailer(&x->body); /* the window may hold the whole part already */
+    fill_trailer(&x->body); /* the CRC is already known if the whole part is loaded */
 }
 
 /* Adds the checksum of the body. A request may have only one x-amz-checksum-*. */

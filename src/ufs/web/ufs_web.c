@@ -17,7 +17,7 @@
 #define ATTEMPTS_MAX   8  /* the most attempts of an operation without a deadline */
 #define BACKOFF_MS     50 /* the first pause before a retry; doubled each time, with full jitter */
 #define BACKOFF_MAX_MS 10000
-#define RETRY_NEEDS_MS 100 /* with less time left a retry only turns the cause into a timeout */
+#define RETRY_NEEDS_MS 100 /* no retry starts with less time left: it would only replace the real error by a timeout */
 #define PROXY_MAX      1000
 #define REDIRECTS_MAX  8
 #define RESPONSE_MAX   (64u << 20)
@@ -35,7 +35,8 @@ int web_parse_flag(const struct ufs *u, const char *name, bool *ret, char *messa
     return -EINVAL;
 }
 
-/* Validates the parameter proxy. libcurl would take a proxy URL with a path for a unix socket on the daemon's host. */
+/* Validates the parameter proxy. A URL with a path is refused, since libcurl would take that for a unix socket on the
+ * daemon's host. */
 static int check_proxy(struct ufs *u, char *message, size_t size)
 {
     const char *url = ufs_param(u, "proxy"), *usual, *slashes = strstr(url, "://");
@@ -82,9 +83,9 @@ void web_count(struct ufs *u, enum ufs_verb verb, const char *key, const struct 
             u->uri, &(struct ufs_metered){verb, store_outcome_of(q->status), q->received, q->sent, q->began_ns, key});
 }
 
-/* Returns whether the response leaves open that the store still executes the request. HttpFS returns 500 for every
- * exception, but has finished by then. */
-static bool is_vague(const struct ufs_http_request *q)
+/* Returns whether the store may still execute the request despite this response. A 500 with a RemoteException is final:
+ * HttpFS returns that for every exception, but has finished by then. */
+static bool is_outcome_unknown(const struct ufs_http_request *q)
 {
     static const char exception[] = "RemoteException";
     if (q->status == 500)
@@ -95,7 +96,7 @@ static bool is_vague(const struct ufs_http_request *q)
 void web_note_doubt(const struct ufs_op *op, const struct ufs_http_request *q)
 {
     if (op->change && op->change->w.in_doubt && strcmp(q->method, "GET") != 0 && strcmp(q->method, "HEAD") != 0)
-        *op->change->w.in_doubt |= q->no_response || is_vague(q);
+        *op->change->w.in_doubt |= q->no_response || is_outcome_unknown(q);
 }
 
 bool web_is_passing(const struct ufs_http_request *q)
@@ -144,7 +145,8 @@ void web_range_prepare(struct web_range *range)
              range->offset + max(range->left, (uint64_t)1) - 1);
 }
 
-/* A server that knows no ranges sends the file from its start. */
+/* A server that does not support ranges sends the file from its start, so range->skip drops the bytes before the
+ * range. */
 int web_range_begin(struct web_range *range, const struct ufs_http_request *q)
 {
     const uint64_t start = q->status == 206 ? (uint64_t)q->range_start : 0;

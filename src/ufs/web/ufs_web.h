@@ -28,7 +28,8 @@ bool web_back_off(struct ufs_op *op, unsigned *attempts, uint32_t least_ms, stru
  * used up. */
 bool web_retry_keys(struct ufs_op *op, struct keyring_waiter *w, struct loop_timer *timer);
 
-/* Returns moved_before for the next attempt. q is the last attempt. */
+/* Returns ufs_http_request.moved_before for the next attempt: the bytes that do not count as progress again. q is the
+ * last attempt. */
 uint64_t web_moved(const struct ufs_http_request *q, unsigned attempts);
 
 struct web_job;
@@ -56,7 +57,7 @@ struct web_job {
     uint64_t patience_ns; /* the time from the job's start to its deadline */
     bool cancelled, in_flight;
     struct keyring_waiter keys;
-    bool refused; /* the job waits for other keys than those that it has sent */
+    bool refused; /* the store has refused the credentials, and the job waits for others */
     struct loop_timer timer;
 };
 
@@ -65,8 +66,8 @@ void web_job_send(struct web_job *j);
 bool web_job_retry(struct web_job *j);
 /* Reports that the store has refused the keys. Returns true if the job will continue with others, or end by itself. */
 bool web_job_keys_refused(struct web_job *j);
-/* Resets the attempts and the deadline after progress. A listing needs that, since it emits no name before it has a
- * whole directory. */
+/* Resets the job's attempts and its deadline after progress. A long listing needs that, since it emits no name before
+ * it has a whole directory. */
 void web_job_progress(struct web_job *j);
 /* Appends `plain` to j->url as it is, and then `encoded` with percent-encoding. */
 void web_job_url(struct web_job *j, const char *plain, const char *encoded);
@@ -76,7 +77,7 @@ void web_job_explain(struct web_job *j, const char *said, const char *advice);
 void web_job_end(struct web_job *j, int result);
 void web_job_cancel(struct ufs_op *op);
 
-/* The range that a get still lacks. It survives retries. */
+/* The byte range that a get has still to read. A retry continues with it. */
 struct web_range {
     uint64_t offset, left, skip;
     char header[64];
@@ -87,8 +88,8 @@ void web_range_prepare(struct web_range *range);
 /* Checks where a response begins. Call this before the first piece of a response. Errors: -CV_BAD_MESSAGE the
  * response begins after the wanted byte. */
 int web_range_begin(struct web_range *range, const struct ufs_http_request *q);
-/* Passes the wanted bytes of a piece to op. Errors: those of op->piece; -CV_CANCELLED the range is complete, but the
- * response continues. */
+/* Passes those bytes of a response's chunk that lie in the range to op->piece. Errors: those of op->piece;
+ * -CV_CANCELLED the range is complete, but the response continues. */
 int web_range_give(struct web_range *range, struct ufs_op *op, const void *p, size_t n);
 
 /* Parses a parameter that is "yes" or "no", in the usual words. Errors: -EINVAL with a message. */
