@@ -19,7 +19,7 @@
 #define DUE_AT     (WRITEBACK_KEYSPACE_PREFIX + 4)
 
 static_assert(WRITEBACK_KEYSPACE_PREFIX + 5 + 4 * LEDGER_DEPTH_MAX + 9 + REF_BYTES < META_KEY_MAX,
-              "a row of LANE_ORDER");
+              "a row of KEYSPACE_ORDER");
 static_assert(sizeof(((struct ledger *)0)->generations) == sizeof(((struct meta_ledger_counts *)0)->words), "counts");
 
 static_assert(INLINE_MAX <= META_LEDGER_DATA_MAX, "a small marker fits its entry");
