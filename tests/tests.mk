@@ -302,7 +302,7 @@ lab-one-host: lab-deps ## the same for a cluster on one host
 lab-services: lab-deps ## the same for the units, on Debian 12 and 13
 	tests/external/lab/run services
 lab-ansible: lab-deps ## the same for the playbooks
-	tests/external/lab/run ansible ansible-release ansible-voter ansible-rdma
+	tests/external/lab/run ansible ansible-release ansible-migration ansible-voter ansible-rdma
 lab-second-day: lab-deps ## the same for maintenance, new disks and a restore, under load
 	tests/external/lab/run second-day
 lab-rpm: lab-deps ## the same for the rpm packages

@@ -6,30 +6,12 @@ load lab
 load ansible
 load ../../compat/checkpoints
 
-OLD=$BATS_FILE_TMPDIR/old
 s3_data=$LAB/s3/data
 
 setup_file() { ansible_begin a client; }
 teardown_file() { lab_down; }
 setup() { lab_steps; }
 teardown() { lab_end_test; }
-
-# Today's packages with the programs of the release, under a lower version.
-pack_release() {
-    local bin package program version
-    bin=$("$LAB_SOURCE/tests/compat/build-release" 1fe29778 3>&-)
-    mkdir "$OLD"
-    for package in "$PACKAGES"/curvine-{common,journal,master,worker,gateway,client}_*.deb; do
-        version=$(dpkg-deb --field "$package" Version)
-        dpkg-deb --raw-extract "$package" "$OLD/tree"
-        for program in "$OLD"/tree/usr/bin/cv*; do
-            [ ! -f "$program" ] || strip -o "$program" "$bin/${program##*/}"
-        done
-        sed -i "s/ $version/&~old/g" "$OLD/tree/DEBIAN/control"
-        dpkg-deb -Znone --build "$OLD/tree" "$OLD"
-        rm -r "$OLD/tree"
-    done
-}
 
 stored_step() {
     lab_in curl -fsS --noproxy '*' --aws-sigv4 "aws:amz:$S3_REGION:s3" --user "$S3_ACCESS:$S3_SECRET" \
@@ -50,7 +32,7 @@ play_watched() { # as play
 }
 
 @test "a job writes checkpoints to a cluster of 0.5" {
-    pack_release
+    pack_release 1fe29778
     inventory masters=a workers=a,client clients=client
     lab_in "$LAB_SOURCE/tests/s3/s3-client" bucket run
     sed -i 's|uri: s3://lab|uri: s3://run\n    mode: fs|; s|, max_staleness: .*|}|' "$SITE/group_vars/all/curvine.yml"

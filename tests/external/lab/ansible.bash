@@ -9,6 +9,7 @@
 : "${LAB_RELEASE:=bookworm}"
 SITE=$BATS_FILE_TMPDIR/site
 PACKAGES=$LAB_SOURCE/build/deb-$LAB_RELEASE
+OLD=$BATS_FILE_TMPDIR/old
 export LAB_TREE=managed ANSIBLE_HOME=$SITE/home ANSIBLE_CONFIG=$SITE/ansible.cfg
 
 ansible_begin() {
@@ -50,6 +51,23 @@ ansible_begin() {
     printf 'vault_access_key: %s\nvault_secret_key: %s\n' "$S3_ACCESS" "$S3_SECRET" |
         ansible-vault encrypt --output "$SITE/group_vars/all/vault.yml"
     ansible-galaxy collection install --offline "$LAB_SOURCE/ansible" < /dev/null
+}
+
+# Today's packages with the programs of a release, under a lower version, in $OLD.
+pack_release() { # COMMIT
+    local bin package program version
+    bin=$("$LAB_SOURCE/tests/compat/build-release" "$1" 3>&-)
+    mkdir "$OLD"
+    for package in "$PACKAGES"/curvine-{common,journal,master,worker,gateway,client}_*.deb; do
+        version=$(dpkg-deb --field "$package" Version)
+        dpkg-deb --raw-extract "$package" "$OLD/tree"
+        for program in "$OLD"/tree/usr/bin/cv*; do
+            [ ! -f "$program" ] || strip -o "$program" "$bin/${program##*/}"
+        done
+        sed -i "s/ $version/&~old/g" "$OLD/tree/DEBIAN/control"
+        dpkg-deb -Znone --build "$OLD/tree" "$OLD"
+        rm -r "$OLD/tree"
+    done
 }
 
 inventory() {
