@@ -150,6 +150,9 @@ static int add_file(struct job_pass *p, const struct job_listed *l, const char *
     const uint8_t kind = p->began.job.kind;
     if (e->type != UFS_FILE || !job_wants_file(p->spec, e->identity.size, e->mtime_ns))
         return 0;
+    const int r = kind == JOB_PIN ? job_pin_expect(p, e->identity.size) : 0;
+    if (r < 0)
+        return r;
     const struct job_range range = job_range_of(p->spec, e->identity.size);
     struct job_item *item = job_item_new(l->number, ":", l->path, below);
     if (!item)

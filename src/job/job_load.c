@@ -35,18 +35,13 @@ struct part {
     uint64_t requested_ms;
 };
 
-static uint32_t workers_of(const struct job_pass *p)
-{
-    return max((uint32_t)(p->everyone.n / sizeof(uint64_t)), 1u);
-}
-
 /* Returns a file's part with this number. With JOB_EVERYWHERE each block has a part for each worker. A block with
  * written data is handled only once, so its other parts are empty. */
 static struct part part_of(const struct job_pass *p, const struct job_item *item, uint32_t number)
 {
-    const uint32_t place = number % workers_of(p);
-    struct part part = ((const struct part *)item->data)[number / workers_of(p)];
-    part.counts = place == workers_of(p) - 1;
+    const uint32_t place = number % job_copies(p);
+    struct part part = ((const struct part *)item->data)[number / job_copies(p)];
+    part.counts = place == job_copies(p) - 1;
     if (p->everyone.n && !part.place.written)
         part.worker = ((const uint64_t *)(const void *)p->everyone.p)[place];
     else if (!part.counts)
@@ -124,7 +119,7 @@ static int split_file(void *pass, struct job_item *item)
         r = add_parts(&c, item);
     }
     item->data = c.parts.p;
-    const uint64_t parts = c.parts.n / sizeof(struct part) * workers_of(p);
+    const uint64_t parts = c.parts.n / sizeof(struct part) * job_copies(p);
     item->parts = (uint32_t)parts;
     if (r == 0 && parts > UINT32_MAX)
         r = -EFBIG;

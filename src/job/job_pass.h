@@ -49,6 +49,10 @@ struct job_pass {
     bool of_team;                /* the job's key is confined to a subtree, as a team's key is */
     uint64_t members, evictions; /* job_cache_state when the pass first began; 0: not known yet */
 
+    /* Only the walker uses these (job_pin.c). */
+    bool pin_space_is_estimate;  /* pin_space counts all pins of the cluster as the team's own */
+    uint64_t pin_space_unlisted; /* the part of that estimate which the listed files cannot need */
+
     pthread_mutex_t layouts_mutex; /* guards the layouts, also while a page is fetched */
     struct layouts *layouts;
 
@@ -59,6 +63,12 @@ struct job_pass {
     _Atomic unsigned lost_in_a_row;
     _Atomic uint64_t remarks[32]; /* hashes of the remarks that were already noted */
 };
+
+/* Returns on how many workers the job wants each block. */
+static inline uint32_t job_copies(const struct job_pass *p)
+{
+    return max((uint32_t)(p->everyone.n / sizeof(uint64_t)), 1u);
+}
 
 extern const struct job_steps job_load_steps, job_verify_steps, job_free_steps, job_renew_steps, job_copy_steps,
     job_export_steps;
@@ -148,5 +158,8 @@ int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_stat
 
 /* Computes how much the job may pin, with job_workers_query_cache(). Call this before the first item. */
 int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret);
+/* Call this before adding a file of this size. If the file may exceed an estimated budget, waits for the other items and
+ * computes the exact budget. */
+int job_pin_expect(struct job_pass *p, uint64_t size);
 /* Takes so many bytes from the job's budget for pins. Errors: -CV_NO_SPACE, with a note. */
 int job_pin_admit(struct job_pass *p, struct job_item *item, uint64_t bytes);

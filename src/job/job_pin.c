@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Limits how many bytes a job may pin in the cache. A team, whose key is confined to a subtree, may pin half of the
- * space that the others have left. Workers do not know who owns a pin, so the job walks the team's subtree to count its
- * pins. */
+ * space that the others have left. Workers do not know who owns a pin, and counting a team's pins takes a walk of its
+ * whole subtree. So a job first assumes that all pins are its team's, and walks only if its files may not fit then. */
 #include <sys/stat.h>
 
 #include "base/bytes.h"
@@ -82,19 +82,37 @@ static int wait_in_queue(struct job_pass *p)
     return r;
 }
 
+static int compute_space(struct job_pass *p, bool exactly, struct job_cache_state *ret)
+{
+    int r = job_workers_query_cache(p, true, ret);
+    if (r < 0)
+        return r;
+    const uint64_t limit = ret->free_bytes / 100 * PINNED_PERCENT, space = limit - min(limit, ret->pinned_bytes);
+    uint64_t own = ret->pinned_bytes; /* the team's pinned bytes; all pins, unless its tree is walked */
+    if (exactly && own && (r = count_pinned(p, ret->subtree, &own)) < 0 && r != -EACCES)
+        return r;
+    p->of_team = ret->subtree;
+    p->pin_space = p->pin_space_unlisted = p->of_team ? (space - min(space, own)) / 2 : space;
+    p->pin_space_is_estimate = p->of_team && own && !exactly;
+    return 0;
+}
+
 int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret)
 {
     int r = job_workers_query_cache(p, false, ret);
     if (r == 0 && ret->subtree)
         r = wait_in_queue(p);
-    if (r < 0 || (r = job_workers_query_cache(p, true, ret)) < 0)
-        return r;
-    const uint64_t limit = ret->free_bytes / 100 * PINNED_PERCENT, space = limit - min(limit, ret->pinned_bytes);
-    uint64_t own = ret->pinned_bytes; /* the team's pinned bytes; all pins, if its tree cannot be walked */
-    if (ret->subtree && own && (r = count_pinned(p, ret->subtree, &own)) < 0 && r != -EACCES)
-        return r;
-    p->of_team = ret->subtree;
-    p->pin_space = p->of_team ? (space - min(space, own)) / 2 : space;
+    return r < 0 ? r : compute_space(p, false, ret);
+}
+
+int job_pin_expect(struct job_pass *p, uint64_t size)
+{
+    const uint64_t copies = job_copies(p);
+    if (!p->pin_space_is_estimate)
+        return 0;
+    if (size > p->pin_space_unlisted / copies)
+        return job_run_wait_idle(p->run) ?: compute_space(p, true, &(struct job_cache_state){0});
+    p->pin_space_unlisted -= size * copies;
     return 0;
 }
 

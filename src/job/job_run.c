@@ -269,14 +269,21 @@ int job_run_add(struct job_run *run, struct job_item *item)
     return run->stopped ? -ECANCELED : 0;
 }
 
-int job_run_drain(struct job_run *run)
+int job_run_wait_idle(struct job_run *run)
 {
     pthread_mutex_lock(&run->mutex);
-    run->view.counted = true;
     while (run->window_count && !run->stopped)
         pthread_cond_wait(&run->window_shrank, &run->mutex);
     pthread_mutex_unlock(&run->mutex);
     return run->stopped ? -ECANCELED : 0;
+}
+
+int job_run_drain(struct job_run *run)
+{
+    pthread_mutex_lock(&run->mutex);
+    run->view.counted = true;
+    pthread_mutex_unlock(&run->mutex);
+    return job_run_wait_idle(run);
 }
 
 static void *walk(void *arg)

@@ -104,7 +104,10 @@ struct job_item *job_item_new(uint32_t path_number, const char *top, const char 
  * Errors: -ECANCELED; -ENOMEM. */
 int job_run_add(struct job_run *run, struct job_item *item);
 
-/* Waits until all items have ended. walk() calls this after its last item. Errors: -ECANCELED. */
+/* Waits until all items that were added have ended. Errors: -ECANCELED. */
+int job_run_wait_idle(struct job_run *run);
+
+/* The same, and makes the totals final. walk() calls this after its last item. Errors: -ECANCELED. */
 int job_run_drain(struct job_run *run);
 
 void job_run_resize(struct job_run *run, struct job_item *item, uint64_t bytes);

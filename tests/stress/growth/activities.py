@@ -113,8 +113,6 @@ ON_THE_CACHE = {"files": [*LEADER, *A_WORKER, *ALL_WORKERS], "workers": [*ALL_WO
 
 # These counts grow although they should not. The judge accepts tenfold growth, and no more. The key is an activity or a step.
 KNOWN_FAULTS: dict[str, Mapping[str, Sequence[str]]] = {
-    # Workers do not know whose a pin is. So a team's pin counts the pins in all its known files.
-    "pin": ON_THE_CACHE,
     # Until the leader has listed a directory, its samples cost requests of their own.
     "URL sampler": {"directories": LEADER},
 }

@@ -95,6 +95,19 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     team pin :/data/a/deep/3
 }
 
+@test "the pins of others do not count as its own, also in the middle of a job" {
+    local_cluster
+    mkdir -p store/{a,b}
+    truncate -s 40M store/b/{1,2}
+    truncate -s 8M store/a/{10..29}
+    c mount "file://$PWD/store" :/data
+    c auth add team --subtree :/data/a --file team.key
+    c pin -r :/data/b
+    run -1 team pin -r :/data/a
+    has "other teams have left"
+    has "pin: 7 files" # half of 205 MiB less 80. If all pins were its own, 2 would fit
+}
+
 @test "its key outlasts a prefix that is deleted and written again" {
     local_cluster
     mkdir -p store/sets/train
