@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The common start of the commands of cv auth: a session, and the leader's status of access. */
+/* Connects the commands of cv auth to the leader, and fetches the cluster's access mode and key issuer for them. */
 #pragma once
 
 #include "cli/rpc/connect.h"

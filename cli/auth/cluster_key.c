@@ -60,7 +60,8 @@ int cluster_key_make(struct cli *cli, const char *path, enum access_mode mode, b
     return CLI_OK;
 }
 
-/* This never adds "tls", because copies on other hosts would insist on it after the cluster has stopped using it. */
+/* Never adds the line "tls" to the key file. Copies of the file on other hosts would insist on TLS after the cluster
+ * has stopped using it. */
 int cluster_key_note_mode(struct cli *cli, struct text issuer, enum access_mode mode)
 {
     struct auth_file f cleanup(auth_file_wipe) = {.count = 0};

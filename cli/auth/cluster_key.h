@@ -11,12 +11,13 @@
 
 int cluster_key_path(struct cli *cli, char ret[PATH_MAX]);
 
-/* Writes a new key. With `adds`, it goes before the file's existing keys. mode is the access mode for the file, or
- * ACCESS_UNSET. */
+/* Writes a new cluster key to the key file. With `adds`, the file keeps its existing keys, after the new one. `mode` is
+ * the access mode to note in the file, or ACCESS_UNSET. */
 int cluster_key_make(struct cli *cli, const char *path, enum access_mode mode, bool adds);
 
-/* Adds or removes the file's line "closed", if the file belongs to the cluster with this issuer. */
+/* Records the access mode in the key file by adding or removing the line "closed". It does so only if the file's first
+ * key is the cluster key with this issuer id. */
 int cluster_key_note_mode(struct cli *cli, struct text issuer, enum access_mode mode);
 
-/* Lets the installed services read a file that root has copied here. */
+/* Lets the installed services read a key file that root has copied to this host. */
 int cluster_key_share(struct cli *cli, const char *path);

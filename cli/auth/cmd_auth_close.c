@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv auth close, cv auth open and cv auth init. The access mode is a record. Daemons learn it when they check in, store
- * it, and end the connections that it does not allow. Clients reconnect by themselves, and keep their sessions.
- */
+/* cv auth close, cv auth open and cv auth init control whether connections to the cluster need a key. The masters store
+ * this access mode in a record. Daemons learn the mode when they check in, store it, and end the connections that it
+ * does not allow. Clients reconnect by themselves, and keep their sessions. */
 #include "auth/auth_ring.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -15,7 +14,7 @@
 #include "cli/rpc/process_list.h"
 #include "client/rpc/client_query.h"
 
-#define NOTICE_MS 5000 /* within this time a program has found a new key file, and connected again */
+#define NOTICE_MS 5000 /* the time that a program needs to notice a new key file and reconnect */
 #define OBEY_MS   15000
 #define AGAIN_US  200000
 
@@ -133,7 +132,8 @@ static int find_victims(struct cli *cli, struct auth_leader *l, bool patient, st
     return status;
 }
 
-/* Creates a key only if the leader has none, and a daemon on this host would read it. */
+/* Creates a cluster key if neither the leader nor this host has one. Fails if this is not a master's host, since no
+ * master would read the key. */
 static int make_key_if_none(struct cli *cli, const struct auth_leader *l)
 {
     char path[PATH_MAX], dir[PATH_MAX];
@@ -194,7 +194,7 @@ static bool has_secret(const struct rec_attachment *a)
     return false;
 }
 
-/* Encrypts the attachments' secrets that are still in clear, by an update without changes. */
+/* Encrypts the attachments' secrets that are still in plain text, by sending an update without changes for each. */
 static int encrypt_attachments(struct cli *cli, struct curvine *cv)
 {
     struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
@@ -282,8 +282,8 @@ int cmd_auth_open(struct cli *cli, int argc, char **argv)
     return status == CLI_OK ? print_access(cli, ACCESS_OPEN, NULL) : status;
 }
 
-/* Returns the advice to run cv auth close, or NULL. The mode in a key file does not close a cluster that has run
- * open. */
+/* Returns the words that tell the user when to run cv auth close, or NULL if that is not needed. The line "closed" in a
+ * key file does not close a cluster that has already run open. */
 static const char *when_to_close(struct cli *cli)
 {
     struct host_daemon daemons[HOST_DAEMONS];

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv auth add, list, show, rotate, token, revoke. A key is a record without a secret (REC key); the leader derives the secret. */
+/* cv auth add, list, show, rotate, token and revoke manage the access keys of clients. The masters store a key as a
+ * record without its secret (REC key). The leader derives the secret from the cluster key. */
 #include <errno.h>
 #include <netdb.h>
 #include <stdio.h>
@@ -114,8 +115,8 @@ static int find(struct cli *cli, struct auth_leader *l, struct text name, struct
 }
 
 /* Stores the key's record under a new id, and writes that id to `id`. */
-static int issue(struct cli *cli, const struct auth_leader *l, struct rec_key *k, char id[AUTH_ID_SIZE + 1],
-                 uint64_t if_revision)
+static int issue_key(struct cli *cli, const struct auth_leader *l, struct rec_key *k, char id[AUTH_ID_SIZE + 1],
+                     uint64_t if_revision)
 {
     struct buf value cleanup(buf_fini) = {0};
     char holder[HOLDER_TEXT_SIZE], note[1024];
@@ -161,7 +162,7 @@ static void add_ranges(struct out *o, struct text map, enum id_kind kind)
 }
 
 /* Writes the current path of the key's subtree to `out`. Returns why the key does not work, or NULL. */
-static const char *locate(const struct auth_leader *l, const struct rec_key *k, char *out, size_t size)
+static const char *locate_subtree(const struct auth_leader *l, const struct rec_key *k, char *out, size_t size)
 {
     struct curvine_attr attr;
     snprintf(out, size, ":" TEXT_FMT, TEXT_ARG(k->path));
@@ -170,8 +171,8 @@ static const char *locate(const struct auth_leader *l, const struct rec_key *k, 
     return cli_path_of(l->cv, k->subtree, out, size) == -ENOENT ? "no directory" : NULL;
 }
 
-/* Returns whether the cluster key that issued this key is gone. Only a key of an earlier cluster key is tried,
- * because the audit log notes each attempt. */
+/* Returns whether the cluster key that issued this client key is gone. The test is to fetch the key's secret. The audit
+ * log notes each fetch, so keys of the current cluster key are not tested. */
 static bool lacks_issuer(const struct auth_leader *l, const struct rec_key *k)
 {
     struct auth_key secret cleanup(auth_key_wipe);
@@ -189,7 +190,7 @@ static void add_key(struct out *o, const struct rec_key *k, const struct auth_le
              : k->squash == SQUASH_UNMAPPED ? "unmapped"
                                             : "all",
              k->uid, k->gid);
-    const char *fault = locate(l, k, subtree, sizeof(subtree));
+    const char *fault = locate_subtree(l, k, subtree, sizeof(subtree));
     fault = expired ? "expired" : fault ?: lacks_issuer(l, k) ? "no issuer" : NULL;
     out_text_of(o, k->name);
     out_text(o, auth_role_name(k->role));
@@ -310,7 +311,7 @@ int cmd_auth_add(struct cli *cli, int argc, char **argv)
         (status = find_last_job(cli, l.cv, &o.key.after_job)) != CLI_OK)
         return status;
     o.key.ends_ns = o.expires_ms ? l.status.wall_ns + o.expires_ms * NS_PER_MS : 0;
-    if ((status = issue(cli, &l, &o.key, id, RECORD_ABSENT)) != CLI_OK)
+    if ((status = issue_key(cli, &l, &o.key, id, RECORD_ABSENT)) != CLI_OK)
         return status;
     if (l.status.access <= ACCESS_OPEN)
         cli_say(cli, "The cluster is open: who shows no key may do everything. To close it: cv auth close\n");
@@ -347,15 +348,15 @@ int cmd_auth_rotate(struct cli *cli, int argc, char **argv)
     k->old_id = k->id;
     k->old_ends_ns = min(now + o.overlap_ms * NS_PER_MS, k->ends_ns ? k->ends_ns : UINT64_MAX);
     k->ends_ns = life_ns ? now + life_ns : 0;
-    if ((status = issue(cli, &l, k, id, revision)) != CLI_OK)
+    if ((status = issue_key(cli, &l, k, id, revision)) != CLI_OK)
         return status;
     if (ends_now.n)
         print_text(stderr, "The key before the last, " TEXT_FMT ", ends now.\n", TEXT_ARG(ends_now));
     return hand_out(cli, &l, k, o.file);
 }
 
-/* Formats a token's service. Hadoop finds a token by the IP address of the host that it dials. A name that does not
- * resolve here stays. */
+/* Formats the service field of a Hadoop token as IP:PORT, because Hadoop looks up a token by the IP address that it
+ * connects to. A host name that does not resolve here is left as it is. */
 static int service_of(const char *gateway, char out[AUTH_TOKEN_SERVICE_MAX + 1])
 {
     char host[ADDRESS_HOST_MAX], port[ADDRESS_PORT_MAX];
