@@ -17,7 +17,8 @@ struct row {
     uint64_t made_ns, entry, bytes;
 };
 
-/* Adds the row of one backup. A directory without a manifest is a backup only if a schedule has named it. */
+/* Adds the row of one backup. A directory without a manifest is listed only if its name has the form of a scheduled
+ * backup's. */
 static int add_row(void *arg, struct text name, bool whole)
 {
     struct buf *rows = arg;

@@ -96,13 +96,14 @@ char *backup_place_path(const struct backup_place *p, const char *name, char out
     return join(p->where, name, out);
 }
 
-/* A schedule stores no identity for the store, so the running process adds its host's settings here. */
+/* Adds this host's settings to the store's parameters. A backup schedule stores no identity for the store, so the
+ * process that makes the backup supplies its own. */
 static int add_host_settings(const struct backup_place *p, struct buf *texts, struct wire_list *ret)
 {
     struct attachment_params given cleanup(attachment_params_fini) = {0};
     struct ufs_param params[ATTACHMENT_PARAMS_MAX];
     struct host_settings host;
-    char name[64], value[512]; /* the search tolerates truncated values */
+    char name[64], value[512]; /* host_settings_find() tolerates truncated values */
     int r = buf_append(texts, p->params.p, p->params.bytes);
     rec_for_each (attachment_param, e, &p->params) {
         snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(e.name));

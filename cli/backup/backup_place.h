@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The location of backups: a directory of this host, or a store. `name` is a backup in it, and "" is the place
- * itself. */
+/* Lists, uploads, downloads and removes the backups in a "place", which is a directory of this host or a store. In the
+ * functions, `name` is a backup in the place, and "" is the place itself. */
 #pragma once
 
 #include <limits.h>
@@ -14,7 +14,7 @@
 
 #define BACKUP_PATH_SIZE (PATH_MAX + 320)
 
-/* Start with a zeroed struct. */
+/* A directory or a store that holds backups. Start with a zeroed struct. */
 struct backup_place {
     char where[PATH_MAX];
     struct buf texts;
@@ -37,8 +37,8 @@ char *backup_place_path(const struct backup_place *p, const char *name, char out
 
 /* Checks that the place is empty. Errors: -ENOTEMPTY. */
 int backup_place_check_empty(struct backup_place *p);
-/* Calls each() for the place and the directories in it. `whole` means that it has a manifest. A name may repeat, also
- * without `whole`. */
+/* Calls each() for the place and for each directory in it. `whole` means that the directory has a manifest. A name may
+ * be reported several times, and some of those calls may have `whole` false although it has a manifest. */
 int backup_place_each(struct backup_place *p, int (*each)(void *arg, struct text name, bool whole), void *arg);
 /* Lists a schedule's backups in order. It reads each manifest. */
 int backup_place_list(struct backup_place *p, struct backup_series *ret);

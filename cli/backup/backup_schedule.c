@@ -12,20 +12,20 @@
 
 #define AGAIN_US 200000
 
-struct standing {
+struct schedule_status {
     struct buf body;
     struct msg_cluster_status_response status;
     struct rec_node_info backup, drill, problem; /* the leader's status of each: see master/watch/master_watch.h */
 };
 
-static void standing_fini(struct standing *s)
+static void schedule_status_fini(struct schedule_status *s)
 {
     buf_fini(&s->body);
 }
 
-static int query_standing(struct curvine *cv, struct standing *s)
+static int query_schedule_status(struct curvine *cv, struct schedule_status *s)
 {
-    *s = (struct standing){s->body};
+    *s = (struct schedule_status){s->body};
     int r = cli_query(cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &s->body, &s->status);
     rec_for_each (node_info, n, &s->status.nodes)
         if (text_equal(n.role, TEXT("backup")))
@@ -38,7 +38,7 @@ static int query_standing(struct curvine *cv, struct standing *s)
     return r;
 }
 
-static int print(struct cli *cli, struct curvine *cv, const struct standing *s)
+static int print(struct cli *cli, struct curvine *cv, const struct schedule_status *s)
 {
     static const struct out_column columns[] = {
         {"destination", OUT_TEXT}, {"every", OUT_DURATION}, {"keep", OUT_NUMBER},    {"last_good", OUT_TIME},
@@ -63,20 +63,21 @@ static int print(struct cli *cli, struct curvine *cv, const struct standing *s)
 int backup_schedule_show(struct cli *cli)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct standing s cleanup(standing_fini) = {0};
-    int status = cli_connect(cli, &cv), r = status == CLI_OK ? query_standing(cv, &s) : 0;
+    struct schedule_status s cleanup(schedule_status_fini) = {0};
+    int status = cli_connect(cli, &cv), r = status == CLI_OK ? query_schedule_status(cv, &s) : 0;
     return status ?: r < 0 ? cli_fail(cli, r, NULL, "ask the leader") : print(cli, cv, &s);
 }
 
-/* Waits until the leader has tried a backup with this revision, or somebody has changed the schedule again. */
-static int await_first(struct curvine *cv, uint64_t revision, struct standing *s)
+/* Waits until the leader has tried a backup under this revision of the schedule, or somebody has changed the schedule
+ * again. */
+static int await_first(struct curvine *cv, uint64_t revision, struct schedule_status *s)
 {
     struct buf body cleanup(buf_fini) = {0};
     struct rec_backup_plan plan;
     int r = 0;
     while (r == 0 && (s->backup.node < revision || text_equal(s->backup.state, TEXT("running")))) {
         usleep(AGAIN_US);
-        r = query_standing(cv, s) ?: backup_plan_get(cv, &body, &plan, NULL);
+        r = query_schedule_status(cv, s) ?: backup_plan_get(cv, &body, &plan, NULL);
     }
     return r;
 }
@@ -84,14 +85,14 @@ static int await_first(struct curvine *cv, uint64_t revision, struct standing *s
 int backup_schedule_set(struct cli *cli, const struct backup_place *place, uint64_t every_ms, uint32_t keep)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct standing s cleanup(standing_fini) = {0};
+    struct schedule_status s cleanup(schedule_status_fini) = {0};
     uint64_t revision = 0;
     if (every_ms && !backup_place_is_store(place) && *place->where != '/')
         return cli_usage(cli, "give an absolute path: the leader writes there on its own host");
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
-    int r = query_standing(cv, &s);
+    int r = query_schedule_status(cv, &s);
     if (r == 0 && every_ms)
         r = backup_plan_put(cv, (struct rec_backup_plan){text_of(place->where), place->params, every_ms, keep},
                             RECORD_ANY, &revision)

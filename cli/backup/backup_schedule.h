@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv backup --every and cv backup --status. Both functions return an exit status. */
+/* Sets and shows the schedule of automatic backups, for cv backup --every and cv backup --status. Both functions return
+ * an exit status. */
 #pragma once
 
 #include "cli/backup/backup_place.h"

@@ -18,7 +18,7 @@
 
 #define PREFIX   "cv-restore."
 #define TEMPLATE PREFIX "XXXXXX"
-#define MARK     "scratch-of-cv" /* a file that is created under the lock; a directory without it is new, or not ours */
+#define MARK     "scratch-of-cv" /* created once the directory is locked; a directory without it is new, or not ours */
 
 const char *backup_scratch_parent(void)
 {
@@ -71,7 +71,7 @@ int backup_scratch_init(struct backup_scratch *s)
     s->lock_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (s->lock_fd < 0)
         return -errno;
-    if (flock(s->lock_fd, LOCK_EX) < 0) /* without locks the directory stays unmarked, and is never swept */
+    if (flock(s->lock_fd, LOCK_EX) < 0) /* without flock(), omit MARK, so that no cleanup deletes the directory */
         return 0;
     return mkdirat(s->lock_fd, MARK, 0700) < 0 ? -errno : 0;
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A private directory below $TMPDIR or /var/tmp, for a download or a drill. It is locked while its process lives. */
+/* Creates a private temporary directory below $TMPDIR or /var/tmp, for downloading a backup or for a test restore (cv
+ * restore --drill). The directory is locked while its process lives. */
 #pragma once
 
 #include <limits.h>

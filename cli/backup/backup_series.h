@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The backups that a schedule has made in one place. Each is a directory curvine-CLUSTER-TIME. A clock may have been
- * wrong, so the cluster's log says which of two is newer. Only a backup whose manifest cannot be read is ordered by its
- * name.
- */
+/* Names, orders and prunes the backups that a schedule has made in one directory or store. Each backup is a directory
+ * curvine-CLUSTER-TIME. A clock may have been wrong, so the position in the cluster's log decides which of two backups
+ * is newer. Only a backup whose manifest cannot be read is ordered by its name. */
 #pragma once
 
 #include "base/text.h"
@@ -30,18 +28,20 @@ void backup_name(struct uuid cluster, uint64_t made_ns, char out[BACKUP_NAME_SIZ
 bool backup_is_name(struct text name);
 bool backup_same_cluster(const char *name, const char *other);
 
-/* Adds a backup. Other names are ignored, and a name may repeat. Errors: -ENOMEM. */
+/* Adds a backup to the series. A name that does not have the form of a backup's is ignored. A name may be added twice.
+ * Errors: -ENOMEM. */
 int backup_series_add(struct backup_series *s, struct text name, bool whole);
 
 /* Sorts the backups by age. Call it after all are added and their manifests are read. */
 void backup_series_order(struct backup_series *s);
 
-/* Finds the newest complete backup of the cluster of `like`, or with NULL of the only cluster. Errors: -ENOENT;
- * -ENOTUNIQ. */
+/* Finds the newest complete backup of the same cluster as the backup `like`. If `like` is NULL, all complete backups
+ * must be of one cluster. Errors: -ENOENT; -ENOTUNIQ. */
 int backup_series_newest(const struct backup_series *s, const char *like, const char **ret);
 
-/* Applies the retention rule by setting `kept`, once `newest` is complete. It keeps the last `keep` backups, and the
- * first of each of the last `keep` intervals, 7 days and 8 weeks that have one. So the backups after changes of keys do
- * not push out the regular ones, and a wrong date takes one place however often it recurs. Backups that are later than
- * `newest`, or of another cluster, are kept too. */
+/* Applies the retention rule by setting `kept`. Call it once the backup `newest` is complete. It keeps the last `keep`
+ * backups. It also keeps the first backup of each of the last `keep` intervals, 7 days and 8 weeks, and counts only
+ * periods that have a backup. So the extra backups that follow changes of keys do not push out the regular ones. And a
+ * wrong date counts as one period, however many backups have it. Backups that are later than `newest`, or of another
+ * cluster, are kept too. */
 void backup_series_thin(struct backup_series *s, const char *newest, uint32_t keep, uint64_t every_ms);

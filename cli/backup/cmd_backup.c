@@ -19,12 +19,12 @@
 #include "cli/release.h"
 #include "cli/rpc/cluster_view.h"
 
-#define CATCH_UP_MS  5000 /* the wait for a master that lacks acknowledged changes */
+#define CATCH_UP_MS  5000 /* how long to retry a master that has not yet applied all acknowledged changes */
 #define AGAIN_US     50000
 #define BACKUP_MS    (10u * 60 * 1000)
 #define KEEP_DEFAULT 12
 #define EVERY_MAX_MS (365 * 24ull * 3600 * 1000)
-#define SCHEDULED_ID 2 /* a fixed id, so that the checkpoint replaces that of a killed run */
+#define SCHEDULED_ID 2 /* scheduled backups share one checkpoint id, so a new one replaces that of a killed run */
 
 static struct out *describe(const char *dir, const struct manifest *m, const char *master)
 {
@@ -94,7 +94,7 @@ static int try_master(struct checkpoint *c, uint32_t master, struct buf *why)
     return r < 0 ? r : directory ? 0 : -CV_BAD_MESSAGE;
 }
 
-/* Tries the followers first, because they have less load. */
+/* Finds a master that makes the checkpoint. Tries the followers first, because they have less load. */
 static int find_master(struct checkpoint *c, struct buf *why)
 {
     int r = cluster_view_poll_voters(&c->view, clock_ns() + 5000 * NS_PER_MS),
@@ -114,8 +114,8 @@ static int find_master(struct checkpoint *c, struct buf *why)
     return worst;
 }
 
-/* Renews the write grants, so that a restore notices later changes of open files. Without a leader that is unnecessary,
- * because the next one knows no grants. */
+/* Has the leader renew all write grants, so that a restore notices later changes of files that are open now. If there
+ * is no leader, nothing needs to be done, because the next leader knows no grants. */
 static void renew_grants(struct cli *cli, struct cluster_view *view)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -129,7 +129,7 @@ static void renew_grants(struct cli *cli, struct cluster_view *view)
                 cv_error_text(r));
 }
 
-static int copied(void *arg, uint64_t bytes)
+static int on_copied(void *arg, uint64_t bytes)
 {
     progress_add(arg, 0, bytes);
     return interrupted() ? -ECANCELED : 0;
@@ -154,8 +154,8 @@ static int copy(struct cli *cli, const char *from, struct backup_place *place, c
     p.leaves = "the directory does not hold a complete backup: remove it";
     progress_expect(&p, m->file_count, manifest_bytes(m));
     progress_counted(&p);
-    int r = to_store ? backup_place_upload(place, name, from, m, copied, &p)
-                     : manifest_copy(from, backup_place_path(place, name, to), m, copied, &p, &bad);
+    int r = to_store ? backup_place_upload(place, name, from, m, on_copied, &p)
+                     : manifest_copy(from, backup_place_path(place, name, to), m, on_copied, &p, &bad);
     if (r < 0)
         progress_fail(&p, r, bad, NULL);
     else
@@ -166,7 +166,7 @@ static int copy(struct cli *cli, const char *from, struct backup_place *place, c
     return r;
 }
 
-static int thin(struct backup_place *place, const char *newest)
+static int prune_series(struct backup_place *place, const char *newest)
 {
     struct backup_series s cleanup(backup_series_fini) = {0};
     int r = backup_place_is_store(place) ? 0 : file_sync_dir(place->where);
@@ -177,7 +177,7 @@ static int thin(struct backup_place *place, const char *newest)
     return r;
 }
 
-/* Makes one backup. In a schedule's place, the backup joins the series. */
+/* Makes one backup. In the directory or store of a schedule, it becomes one of the series of scheduled backups. */
 static int back_up(struct cli *cli, struct backup_place *place, bool dry_run)
 {
     const bool scheduled = place->keep;
@@ -215,12 +215,13 @@ static int back_up(struct cli *cli, struct backup_place *place, bool dry_run)
         return cli_fail(cli, -errno, "make its parent directory first: mkdir -p", "make '%s'", to);
     if ((r = copy(cli, c.directory, place, name, &m)) < 0)
         return backup_place_fail(cli, place, r, "back up to");
-    if (scheduled && (r = thin(place, name)) < 0)
+    if (scheduled && (r = prune_series(place, name)) < 0)
         return backup_place_fail(cli, place, r, "delete old backups in");
     return cli_print(cli, describe(to, &m, c.view.list[c.master].address));
 }
 
-/* Reads the schedule from the cluster. Closes its session before the backup, which would otherwise contain it. */
+/* Reads the backup schedule from the cluster. The session is closed before the backup begins, so that the backup does
+ * not contain that session. */
 static int read_schedule(struct cli *cli, struct backup_place *place)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;

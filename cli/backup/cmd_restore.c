@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv restore makes a cluster from a backup: a new one, or the next incarnation of the old one, which its workers and mounts follow. */
+/* cv restore creates a cluster from a backup. The result is either a new cluster, or the next incarnation of the old
+ * one, to which the old workers and mounts then switch. */
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
@@ -53,15 +54,15 @@ static uint32_t known_incarnation(const struct config *config, const struct mani
     return latest;
 }
 
-/* Checks for surviving masters. A later incarnation would take the workers away from their cluster, and they know its
- * latest state. */
+/* Checks whether masters of the backup's cluster still run. If so, a restore under the same id is refused, because the
+ * new incarnation would take their workers away. Otherwise their leader supplies the latest state of the keys. */
 static int search_for_survivors(struct restore *x)
 {
     struct cluster_view view cleanup(cluster_view_fini) = {0};
     struct curvine *cv cleanup(curvine_closep) = NULL;
     int status = cluster_view_glance(x->cli, &view);
     for (const struct master_says *s = view.list; status == CLI_OK && s < view.list + view.count; s++) {
-        /* A master that is too old to query may belong to this cluster. */
+        /* A master that is too old to query may belong to this cluster, so refuse as if it did. */
         if (s->error == -CV_DAEMON_TOO_OLD && x->id.same && !x->dry_run)
             return cli_fail(x->cli, s->error, "to restore all the same, stop all masters and journals first",
                             "restore under the same id while the master %s runs", s->address);
@@ -80,7 +81,8 @@ static int search_for_survivors(struct restore *x)
     return status;
 }
 
-/* Reads the newest backup's facts. A failure is only reported, because damage is a reason to restore an older one. */
+/* Reads the keys of the newest backup, to learn which were revoked after the chosen backup. A failure only prints a
+ * warning, because damage to the newest backup is a reason to restore an older one. */
 static void check_newest(struct restore *x)
 {
     char dir[BACKUP_PATH_SIZE];
@@ -93,7 +95,7 @@ static void check_newest(struct restore *x)
         cli_say(x->cli, "cv restore: the newest backup, %s, cannot be read: %s\n", x->newest, cv_error_text(r));
 }
 
-/* Sorts the keys into those that stay valid and those that end. */
+/* Divides the backup's client keys into those that stay valid and those that the restore revokes. */
 static int settle_keys(struct restore *x)
 {
     char *list cleanup(freep) = strdup(
@@ -148,8 +150,8 @@ static bool confirm_valid_keys(const struct restore *x)
     return cli_reads_yes();
 }
 
-/* Chooses the cluster's id and incarnation. A worker of the backup's cluster on this host forces that id, because a
- * host serves one cluster. */
+/* Chooses the restored cluster's id and incarnation. If this host has a worker of the backup's cluster, the backup's id
+ * is kept, because a host serves only one cluster. */
 static int choose_identity(struct restore *x)
 {
     struct cli *cli = x->cli;
@@ -162,7 +164,7 @@ static int choose_identity(struct restore *x)
         return CLI_USAGE;
     id->cluster = uuid_new();
     if (!id->same && data_dirs_check(config, d->master, id->cluster, &why) == 0) {
-        id->incarnation = max(m->incarnation, 1u); /* at least the backup's */
+        id->incarnation = max(m->incarnation, 1u);
         return CLI_OK;
     }
     why.n = 0;

@@ -93,7 +93,7 @@ int restore_found_node(const struct restore *x)
     int r = process_run(restore);
     if (x->drill)
         return r ?: process_run(format);
-    r = r < 0 ? r : chown_tree(d->master); /* first, because the journal's format checks this directory as its owner */
+    r = r < 0 ? r : chown_tree(d->master); /* before the format, which checks this directory as its owner */
     r = r < 0 ? r : process_run(format);
     return r < 0 ? r : chown_tree(d->journal);
 }
@@ -108,7 +108,8 @@ static int refuse_mixed(const struct restore *x, const struct backup_series *ser
     return cli_usage(x->cli, "'%s' has backups of several clusters: name one of them", x->place.where);
 }
 
-/* The argument is a backup, one backup of a series, or a series. In a series the newest backup is used. */
+/* x->place names a single backup, one backup of a scheduled series, or a whole series. For a whole series, this selects
+ * the newest backup. */
 int restore_find(struct restore *x)
 {
     struct backup_series series cleanup(backup_series_fini) = {0};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The steps of cv restore that read a backup, and make a node of it. */
+/* The steps of cv restore that find and verify a backup, and create the first node's data directories from it. */
 #pragma once
 
 #include "cli/backup/backup_facts.h"
@@ -20,18 +20,18 @@ struct identity {
 struct restore {
     struct cli *cli;
     bool dry_run, without_keys, drill;
-    const char *self, *revoke; /* `revoke` has names of keys with commas, "all" or "none" */
+    const char *self, *revoke; /* revoke: comma-separated key names, "all" or "none" */
     struct backup_place place;
     /* The names of the chosen and the newest backup in a series. */
     char name[BACKUP_NAME_SIZE], newest[BACKUP_NAME_SIZE];
-    uint32_t series_incarnation; /* the latest incarnation of its cluster in the series */
-    /* Only backups of the same cluster as this backup count; NULL: the series must have one cluster. */
+    uint32_t series_incarnation; /* the latest incarnation among the series' backups of this cluster */
+    /* The name of a backup, to consider only backups of the same cluster. NULL: the series must have one cluster. */
     const char *like;
     char from[BACKUP_PATH_SIZE]; /* the local directory with the backup's files */
     struct manifest manifest;
     struct backup_facts facts, later;
-    const char *later_name;  /* NULL: no later state is known */
-    struct buf valid, ended; /* names of keys, with commas */
+    const char *later_name;  /* the source of `later`, a newer state than the backup's; NULL: none is known */
+    struct buf valid, ended; /* the comma-separated keys that stay valid, and that are revoked */
     enum access_mode access;
     bool in_use; /* this host's directories are in use, or the cluster runs */
     struct node_dirs dirs;

@@ -16,11 +16,11 @@
 
 #define SPARE_BYTES (1ull << 30) /* free space that a drill leaves, since a master or a worker may share the disk */
 
-/* The schedule whose backup is tried. All zero: none. */
+/* The backup schedule whose backup the drill restores. All zero: the drill belongs to no schedule. */
 struct schedule {
     struct curvine *cv;
     uint64_t revision;
-    uint64_t began_ns; /* when the drill began, by the cluster's clock, with which the leader compares it */
+    uint64_t began_ns; /* when the drill began, by the cluster's clock, since the leader computes its age */
     char like[BACKUP_NAME_SIZE];
 };
 
@@ -59,8 +59,8 @@ static int record_success(struct cli *cli, const struct schedule *s)
     return r < 0 ? cli_fail(cli, r, NULL, "tell the leader that the drill has succeeded") : CLI_OK;
 }
 
-/* Creates the temporary directory and checks its free space, before the download. The next step reports a manifest
- * that cannot be read. */
+/* Creates the temporary directory and checks its free space, before the download. If the manifest cannot be read, the
+ * check is skipped, and the caller's next step reports the error. */
 static int make_space(struct restore *x)
 {
     struct manifest m cleanup(manifest_fini) = {0};
@@ -83,7 +83,7 @@ static int restore_and_check(struct restore *x, const char *backup)
     snprintf(x->dirs.master, sizeof(x->dirs.master), "%.4080s/master", scratch);
     snprintf(x->dirs.journal, sizeof(x->dirs.journal), "%.4080s/journal", scratch);
     x->id = (struct identity){.incarnation = max(x->manifest.incarnation, 1u), .cluster = uuid_new()};
-    /* With an empty configuration the tools do not inspect this host's directories. */
+    /* Give the tools an empty configuration, so that they do not inspect this host's data directories. */
     char config[PATH_MAX + 16];
     snprintf(config, sizeof(config), "%s/empty.yaml", scratch);
     int fd cleanup(closep) = open(config, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
