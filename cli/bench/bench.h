@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internal interfaces of cv bench. Each file calls those below it:
+ * cv bench measures the throughput and latency of file operations. These are its internal interfaces. A "target" is
+ * what a test runs against: a local directory, the namespace, a store or the network. Each file calls those below it:
  *
  *      cmd_bench.c       options, and the tests of a directory     cmd_bench_ufs.c   the layers between a bucket and a
  *                        program
@@ -23,7 +24,7 @@
 #define BENCH_RANDOM_MS 3000 /* a random test ends after this time */
 #define BENCH_NAME_SIZE 64
 
-/* ---- targets: where files are. Names are relative. Any thread; results as in libcurvine. ---------------------------- */
+/* ---- targets: the file operations that tests call, on any thread. Relative names; results as in libcurvine ------- */
 
 union bench_file {
     int fd;
@@ -108,7 +109,7 @@ struct bench_steps {
     int (*begin)(struct bench_thread *t); /* may be NULL */
     int (*step)(struct bench_thread *t, uint64_t i);
     int (*end)(struct bench_thread *t); /* runs after a successful begin(); may be NULL */
-    bool no_buffer;                     /* the step has its bytes from elsewhere */
+    bool no_buffer;                     /* the step needs no buffer from the thread */
 };
 
 struct bench_test {
@@ -125,9 +126,10 @@ struct bench_test {
 /* Initializes b from the flags. groups has the four names for --only, and a final NULL. Returns an exit status. */
 int bench_init(struct bench *b, struct cli *cli, const char *const *groups);
 
-/* --- bench_report.c: prints the results, and the error r if there is one. Returns the exit status. why may be NULL. */
+/* --- bench_report.c: prints the results, and the error r, if any, with its reason `why`, which may be NULL. Returns
+ * the exit status. */
 int bench_report(struct bench *b, int r, const char *why);
-/* Adds a cell of a column OUT_JSON: "1.25 ms" for people, nanoseconds for scripts. */
+/* Adds a duration to an OUT_JSON column: "1.25 ms" for people, nanoseconds for scripts. */
 void bench_out_ns(struct out *o, uint64_t ns);
 
 /* --- bench_tests.c. The tests of many files, with one file for each operation: */
@@ -136,7 +138,7 @@ extern const struct bench_steps bench_create, bench_stat, bench_open, bench_rena
 /* The tests of one big file for each thread, with one block for each operation: */
 extern const struct bench_steps bench_write, bench_read, bench_random_write, bench_random_read;
 
-/* --- bench_run.c. Errors: the first of a step; -ECANCELED, see bench_stopped(). */
+/* --- bench_run.c: runs one test. Errors: the first error of any step; -ECANCELED, see bench_stopped(). */
 int bench_run(struct bench *b, const struct bench_test *test);
 /* Fills p with incompressible bytes. n is a multiple of 8. */
 void bench_fill(struct prng *prng, void *p, size_t n);
@@ -146,10 +148,10 @@ void bench_fill(struct prng *prng, void *p, size_t n);
 void bench_usage_read(const char *root, struct buf *ret);
 struct bench_limit bench_limit_find(const struct buf *before, const struct buf *after, uint64_t span_ns);
 
-/* --- bench_watch.c: one for the process */
+/* --- bench_watch.c: the process's one watchdog thread, which shows progress and ends a benchmark that hangs */
 /* Starts the watchdog. leftovers names the files that stay if the process has to exit without cleaning up. */
 void bench_watch_start(struct cli *cli, const char *leftovers);
 void bench_watch_end(void);
 void bench_watch_test(const char *name, uint64_t ops);
-void bench_watch_did(uint64_t ops); /* reports progress from any thread; 0 is a sign of life */
+void bench_watch_did(uint64_t ops); /* reports progress from any thread; 0 only resets the watchdog */
 bool bench_stopped(void);           /* returns whether Ctrl-C or --timeout has stopped the benchmark */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two targets that only cv bench ufs has. Each reads one object, whatever the requested name, and discards the
- * bytes. */
+/* The two benchmark targets that only cv bench ufs uses: the bucket itself, and the network to the workers. Each reads
+ * one object, whatever the requested name, and discards the bytes. */
 #pragma once
 
 #include "cli/bench/bench.h"

@@ -7,12 +7,12 @@
 #include "cli/rpc/query_client.h"
 #include "client/rpc/cluster_map.h"
 
-struct placed {
+struct placed_block {
     struct rec_block block;
     char address[256];
 };
 
-static int query_node(const struct bench_network *n, struct query_client *query_client, const struct placed *at,
+static int query_node(const struct bench_network *n, struct query_client *query_client, const struct placed_block *at,
                       uint16_t type, const void *message, struct buf *ret)
 {
     struct question q = {at->address, type, message_desc(type), message, clock_ns() + n->timeout_ms * NS_PER_MS};
@@ -39,13 +39,13 @@ static int network_close(struct bench_target *t, union bench_file f)
 static int64_t network_read(struct bench_target *t, union bench_file f, void *p, size_t bytes, uint64_t offset)
 {
     const struct bench_network *n = container_of(t, struct bench_network, target);
-    const struct placed *blocks = (const struct placed *)n->blocks.p;
+    const struct placed_block *blocks = (const struct placed_block *)n->blocks.p;
     uint32_t block_bytes = blocks->block.block_bytes, within = (uint32_t)(offset % block_bytes);
     struct buf body cleanup(buf_fini) = {0};
     struct msg_block_read_response a;
     if (offset / block_bytes >= n->blocks.n / sizeof(*blocks))
         return 0;
-    const struct placed *at = &blocks[offset / block_bytes];
+    const struct placed_block *at = &blocks[offset / block_bytes];
     const struct msg_block_read m = {at->block, within, min((uint32_t)bytes, block_bytes - within)};
     int r = query_node(n, f.p, at, MSG_block_read, &m, &body);
     return r < 0 || (r = msg_block_read_response_decode(body.p, body.n, &a)) < 0 ? r : (int64_t)a.length;
@@ -55,7 +55,8 @@ static int network_ping(struct bench_target *t, const char *name)
 {
     const struct bench_network *n = container_of(t, struct bench_network, target);
     struct buf body cleanup(buf_fini) = {0};
-    return query_node(n, n->query_client, (const struct placed *)n->blocks.p, MSG_ping, &(struct msg_ping){0}, &body);
+    return query_node(n, n->query_client, (const struct placed_block *)n->blocks.p, MSG_ping, &(struct msg_ping){0},
+                      &body);
 }
 
 struct finding {
@@ -66,7 +67,7 @@ struct finding {
 static int note_block(const struct block_place *b, void *arg)
 {
     struct finding *f = arg;
-    struct placed at = {b->block};
+    struct placed_block at = {b->block};
     for (unsigned i = 0; i < f->map.count; i++)
         if (f->map.workers[i].worker == b->worker)
             snprintf(at.address, sizeof(at.address), TEXT_FMT, TEXT_ARG(f->map.workers[i].address));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The benchmark's target for the store itself. A test's threads pass their requests to one loop, as a worker's do, and
- * wait. */
+/* The benchmark's target for the store itself. As in a worker, one event loop sends all requests to the store. The
+ * test's threads pass their requests to that loop, and wait. */
 #include <semaphore.h>
 
 #include "base/clock.h"

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * One operation of each test. Every page that is written begins with its file and offset. So no system can store two
- * pages as one, and a read that brings the wrong page fails the benchmark.
- * The test "random" touches no page twice, and runs for 3 s at most.
- */
+/* The operations that the tests of cv bench time. Every page that they write begins with its file and offset. So no
+ * system can deduplicate pages, and a read that returns the wrong page fails the benchmark. The test "random" touches
+ * no page twice, and runs for 3 s at most. */
 #include <fcntl.h>
 #include <inttypes.h>
 
@@ -154,9 +152,9 @@ static uint64_t offset_of(const struct bench_thread *t, uint64_t i)
     return (t->test->shared ? i : i - t->first) * t->test->bytes;
 }
 
-/* Visits each block of the thread's share once, so that no read finds the page of an earlier one. The steps below
- * permute the numbers up to the next power of two. They repeat until the result is within the share ("cycle
- * walking"). */
+/* Maps operation i to a block, in a random order that visits each block of the thread's share once. So no read finds
+ * its page cached by an earlier read. The rounds below permute the numbers up to the next power of two. They repeat
+ * until the result is within the share ("cycle walking"). */
 static uint64_t shuffled(const struct bench_thread *t, uint64_t i)
 {
     uint32_t bits = 64u - (uint32_t)__builtin_clzll(t->count);

@@ -35,7 +35,7 @@ static void show(void)
     const char *test = watch.stopped ? "stopping" : watch.test;
     uint64_t ops = watch.ops, done = watch.done;
     if (test && ops)
-        /* raw: the name of a test, between the terminal's codes */
+        /* raw: only a test's name and the terminal's codes */
         fprintf(stderr, "%sbench: %s, %" PRIu64 " of %" PRIu64 "%s", watch.live ? CLEAR_LINE : "", test, min(done, ops),
                 ops, watch.live ? "" : "\n");
 }
@@ -61,7 +61,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* Keeps cli/progress/interrupt.c from ending the process. */
+/* Blocks forever, so that cli/progress/interrupt.c does not end the process while the benchmark removes its files. */
 static void wait_for_tidying(void *arg)
 {
     for (;;)
@@ -77,7 +77,7 @@ void bench_watch_start(struct cli *cli, const char *leftovers)
     watch.deadline_ns = cli->timeout_ms ? clock_ns() + cli_timeout_ms(cli, 0) * NS_PER_MS : UINT64_MAX;
     watch.running = thread_spawn("watch", 0, run, NULL, &watch.thread) == 0;
     if (!watch.running)
-        return; /* the signals then keep their default action */
+        return; /* without the watchdog, signals keep their default action */
     alarm(0);   /* cancels the alarm of --timeout */
     interrupt_catch(wait_for_tidying, NULL);
 }

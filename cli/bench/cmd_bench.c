@@ -45,7 +45,7 @@ static int run_tests(struct bench *b, struct bench_target *target)
                 r = bench_run(b, &(struct bench_test){plan[i].name, plan[i].steps, target, o->threads, plan[i].ops,
                                                       plan[i].bytes, plan[i].limit_ms});
     if (r < 0)
-        (void)target->clear(target); /* if clearing fails, removing the directory fails too */
+        (void)target->clear(target); /* a failure here shows when the directory is removed */
     return r;
 }
 

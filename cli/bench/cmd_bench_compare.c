@@ -8,7 +8,7 @@
 #include "cli/bench/bench.h"
 
 #define FILE_BYTES_MAX (1u << 20)
-#define NOISE_PERCENT  5.0 /* a difference below this, or below the spread of either run, counts as none */
+#define NOISE_PERCENT  5.0 /* a difference below this, or below either run's spread, is reported as "same" */
 
 static double number(const json_t *test, const char *name)
 {
@@ -64,7 +64,7 @@ static void add_rate(struct out *o, double rate, bool bytes)
     out_json(o, shown, json_real(rate));
 }
 
-/* Returns the second's rate as a multiple of the first's. */
+/* Adds the row of one test. Returns the second run's rate divided by the first run's. */
 static double add_row(struct out *o, const json_t *first, const json_t *second)
 {
     bool bytes = number(first, "bytes_per_s") > 0;

@@ -46,7 +46,7 @@ static void layers_fini(struct layers *l)
     curvine_close(l->cv);
 }
 
-static void tidied(struct layers *l, int r, const char *what, const char *name)
+static void check_cleanup(struct layers *l, int r, const char *what, const char *name)
 {
     if (r < 0)
         cli_fail(l->b.cli, r, NULL, "%s%s, which stays", what, name);
@@ -97,7 +97,7 @@ static int measure_store(struct layers *l)
 static int measure_cache(struct layers *l, const char *path)
 {
     struct bench_library library;
-    struct curvine_text name; /* the end of path */
+    struct curvine_text name; /* the last component of l->path */
     uint64_t dir;
     bool wanted = l->b.o.groups & CACHE;
     int r = curvine_resolve_parent(l->cv, path, &dir, &name);
@@ -144,7 +144,7 @@ static int measure_mount(struct layers *l)
         return r;
     if (mount_point_check(l->b.cli, &m, point, sizeof(point)) == CLI_OK && mount_here(l->b.cli, &m, point) == CLI_OK) {
         r = measure_mounted(l);
-        tidied(l, mounts_unmount(point, true), "unmount ", point);
+        check_cleanup(l, mounts_unmount(point, true), "unmount ", point);
     } else if (l->b.o.groups == UINT32_MAX) {
         cli_say(l->b.cli, "The mount is left out.\n");
     } else {
@@ -184,7 +184,7 @@ static int measure_cluster(struct layers *l)
         r = measure_network(l, path);
     if (r == 0 && l->b.o.groups & MOUNT)
         r = measure_mount(l);
-    tidied(l, detach(l), "detach :", l->path);
+    check_cleanup(l, detach(l), "detach :", l->path);
     return r;
 }
 
@@ -196,7 +196,7 @@ static int measure_once(struct layers *l)
     if (r == 0 && l->b.o.groups & OF_CLUSTER)
         r = measure_cluster(l);
     if (l->ours && written == 0)
-        tidied(l, bench_store_delete(&l->store), "delete the object ", l->store.key);
+        check_cleanup(l, bench_store_delete(&l->store), "delete the object ", l->store.key);
     return r;
 }
 
@@ -212,7 +212,7 @@ static int measure(struct layers *l)
         r = -EINVAL;
     }
     enum out_form form = b->cli->form;
-    b->cli->form = OUT_AS_JSON; /* so attaching and mounting print nothing */
+    b->cli->form = OUT_AS_JSON; /* in this format, attaching and mounting print nothing */
     for (uint64_t run = 0; r == 0 && run < b->o.runs; run++)
         r = measure_once(l);
     b->cli->form = form;
@@ -235,7 +235,7 @@ static int read_params(struct layers *l)
     return r < 0 ? cli_usage(l->b.cli, "%s", why) : CLI_OK;
 }
 
-static void name_things(struct layers *l)
+static void choose_names(struct layers *l)
 {
     const char *tmp = getenv("TMPDIR");
     char leftovers[256];
@@ -265,6 +265,6 @@ int cmd_bench_ufs(struct cli *cli, int argc, char **argv)
         cli_say(cli, "  --only store needs no cluster\n");
     if (status != CLI_OK)
         return status;
-    name_things(&l);
+    choose_names(&l);
     return measure(&l);
 }
