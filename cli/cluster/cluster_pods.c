@@ -44,7 +44,7 @@ static struct text node_of(const struct wire_list *workers, const char *address)
     rec_for_each (worker, w, workers)
         if (text_equal(w.address, text_of(address)) && ++count)
             node = w.host;
-    return count == 1 ? node : TEXT(""); /* a pod on another node may have got the address of a dead one */
+    return count == 1 ? node : TEXT(""); /* a dead pod's address may have been reused on another node */
 }
 
 static void advise_worker(struct cluster_survey *l, const struct release *r, const struct wire_list *workers,

@@ -4,5 +4,5 @@
 
 #include "cli/cluster/cluster_survey.h"
 
-/* Replaces each action that needs systemd, if a Helm release runs the cluster. */
+/* If a Helm release runs the cluster, replaces each problem's advice that needs systemd by advice for Kubernetes. */
 void cluster_pods_advise(struct cluster_survey *l);

@@ -75,7 +75,7 @@ void cluster_problems_sort(struct cluster_survey *l)
         qsort(l->problems, l->problem_count, sizeof(*l->problems), compare);
 }
 
-/* Adds the notice of a maintenance, once for all nodes of a host. */
+/* Adds the notice that a host is in maintenance, once for all its nodes. */
 static void add_maintenance(struct cluster_survey *l, const struct rec_node_info *n)
 {
     char detail[300], left[32];
@@ -106,7 +106,8 @@ static void add_reported(struct cluster_survey *l, const struct rec_node_info *n
     }
 }
 
-/* Reports a master whose clock differs from the leader's. The two read their clocks at most took_ns apart. */
+/* Reports a master whose clock differs from the leader's. The two masters read their clocks up to took_ns apart, so
+ * that much is added to the tolerance. */
 static void compare_clock(struct cluster_survey *l, const struct master_says *m)
 {
     uint64_t its = m->response.wall_ns, leaders = l->view.leader->response.wall_ns;

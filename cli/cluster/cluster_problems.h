@@ -5,7 +5,7 @@
 
 #include "cli/cluster/cluster_survey.h"
 
-/* Adds a problem. detail follows the code's summary, and may be "". The format gives the action. */
+/* Adds a problem. `detail` is appended to the code's summary, and may be "". `format` gives the advice for the user. */
 void cluster_problem_add(struct cluster_survey *l, enum health_code code, struct text subject, const char *detail,
                          const char *format, ...) __attribute__((format(printf, 5, 6)));
 

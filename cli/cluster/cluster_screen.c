@@ -12,7 +12,7 @@
 #include "cli/cluster/open_ports.h"
 #include "wire/access.h"
 
-#define SCREEN_LINES 23 /* lines of output on a terminal of 24; the prompt takes the last */
+#define SCREEN_LINES 23 /* a terminal has 24 lines, and the prompt takes the last */
 #define NODES_LEAST  4  /* unhealthy nodes that are shown even when the screen is full */
 
 #define BOLD   "\033[1m"
@@ -91,8 +91,8 @@ static void print_service(struct screen *s, const char *label, struct cluster_co
          rest);
 }
 
-/* Prints how many workers or gateways are up. For some seconds, a new leader lists workers and gateways as up before
- * they have reported. It knows no version for those. */
+/* Prints how many workers or gateways are up. For some seconds, a new leader lists them as up before they have reported
+ * to it. Such nodes have no version yet, and are shown as awaited instead. */
 static void print_reporting(struct screen *s, const char *label, struct text role, struct cluster_count count,
                             const char *rest)
 {

@@ -4,11 +4,11 @@
 
 #include "cli/cluster/cluster_survey.h"
 
-/* The workers' space. capacity and used count the workers that are up, and unsaved counts all. */
+/* The workers' space in bytes. `capacity` and `used` cover the workers that are up. `unsaved` covers all workers. */
 struct cluster_space {
     uint64_t capacity, used, unsaved;
     bool known;         /* a leader has reported the numbers */
-    uint32_t uncounted; /* workers whose share of unsaved is not known */
+    uint32_t uncounted; /* how many workers' unsaved bytes are unknown */
 };
 struct cluster_space cluster_space_of(const struct cluster_survey *l);
 

@@ -62,8 +62,8 @@ static bool is_absent(const struct cluster_survey *l, uint64_t node)
            cluster_survey_find(l, "maintenance", node, NULL);
 }
 
-/* Returns the voter beside a master, or 0. If the configuration spells the address differently, the only silent voter
- * is taken. */
+/* Returns the id of the Raft voter beside a master, or 0. The configuration may spell the master's address differently.
+ * So if nothing matches and exactly one full voter has not responded, that voter is returned. */
 static uint64_t voter_of(const struct cluster_survey *l, const struct master_says *m)
 {
     const struct raft_view *v = &l->view.voters;
@@ -113,7 +113,8 @@ static void add_row(struct out *o, const struct rec_node_info *n, uint64_t term,
     out_text_of(o, n->detail);
 }
 
-/* Adds a node to the tables. Call this after adding the node's problems, in which `subject` is its name. */
+/* Adds a node to the table of all nodes, and if it has a problem, to that of unhealthy ones. Add the node's problems
+ * first. `subject` is the name under which they list the node. */
 static void add_node(struct cluster_survey *l, const struct rec_node_info *n, struct text subject, uint64_t term,
                      uint64_t behind, bool well)
 {
@@ -170,7 +171,8 @@ static const char *journal_address(const struct master_says *m, char out[JOURNAL
     return out;
 }
 
-/* Reports two clusters: after cv-journal force-new-cluster, the hosts that were given up as lost serve again. */
+/* Reports that two incarnations of the cluster are serving. That happens when the hosts that cv-journal
+ * force-new-cluster gave up as lost come back. */
 static void found_two(struct cluster_survey *l)
 {
     const struct master_says *leader = l->view.leader, *other = l->view.given_up;
@@ -224,8 +226,8 @@ static void found_damaged(struct cluster_survey *l, const struct master_says *m,
                            : "no other master has these names, so see: cv help restore");
 }
 
-/* Reports a master that does not respond. If every voter's master has responded, this one is not a member. That
- * happens after a restore or a removal. */
+/* Reports a master that does not respond. If the masters of all voters have responded, this master is no member, and
+ * the advice is to join it or to drop it from the configuration. That happens after a restore or a removal. */
 static void found_master_down(struct cluster_survey *l, const struct master_says *m)
 {
     const struct raft_view *v = &l->view.voters;
@@ -313,7 +315,7 @@ static void add_journal(struct cluster_survey *l, const struct raft_view_member 
     else if (m->voter && m->followed && m->lag > bound(health_lag))
         found(l, HEALTH_JOURNAL_BEHIND, n.address,
               "%s lacks %" PRIu64 " entries and catches up by itself; watch: cv raft status", m->address, m->lag);
-    /* A member that needs a snapshot may lack only few entries. */
+    /* Report a learner with any lag, since even one that needs a snapshot may lack only a few entries. */
     else if (!m->voter && m->followed && m->lag && !m->caught_up)
         found(l, HEALTH_JOURNAL_BEHIND, n.address,
               "the learner %s lacks %" PRIu64 " entries; if that lasts, look at its log; watch: cv raft status",
@@ -391,7 +393,7 @@ static void check_client_addresses(struct cluster_survey *l)
     }
 }
 
-/* A worker reports "PATH: TEXT". Returns the errno that has this text, or 0. */
+/* Extracts the error from a worker's report "PATH: TEXT". Returns the negative errno that has this text, or 0. */
 static int errno_at_end(struct text detail)
 {
     char end[128];
@@ -403,7 +405,7 @@ static int errno_at_end(struct text detail)
     return 0;
 }
 
-/* Reports a problem of a worker's disk. Only an error of the device justifies a new disk. */
+/* Reports a problem of a worker's disk. Advises replacing the disk only after an error of the device itself. */
 static void found_worker_trouble(struct cluster_survey *l, const struct rec_node_info *n)
 {
     const int error = errno_at_end(n->detail);
@@ -489,7 +491,8 @@ static void make_table(struct cluster_survey *l)
 
 /* ---- querying ---------------------------------------------------------------------------------------------------- */
 
-/* Returns whether a new leader has not read its rows yet, or a worker has yet to report its data. */
+/* Returns whether the cluster's state is still incomplete: a new leader has not loaded its metadata yet, or a worker
+ * has yet to report its data. */
 static bool is_settling(const struct cluster_view *v)
 {
     if (!v->leader)
@@ -512,7 +515,8 @@ int cluster_survey(struct cli *cli, struct cluster_survey *ret)
     if (status != CLI_OK)
         return status;
     if (!ret->view.responses) {
-        /* On a host with daemons, name the missing one and its command. Elsewhere, give a general hint. */
+        /* On a host with installed daemons, say which is missing and how to start it. Elsewhere, give a general
+         * hint. */
         const struct master_says *m = &ret->view.list[0];
         struct host_daemon here[HOST_DAEMONS];
         bool advise = host_inspect(cli, here) == CLI_OK && host_is_one(cli, here);

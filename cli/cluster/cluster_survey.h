@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A survey of the whole cluster: all masters and journals, the leader's view of workers and buckets, and the problems,
- * each with its remedy. `cv cluster status`, `cv health` and `cv node list` show it.
- */
+/* Queries the whole cluster for cv cluster status, cv health and cv node list. The result, a "survey", has all masters
+ * and journals, the leader's view of workers and buckets, and the problems, each with its remedy. */
 #pragma once
 
 #include "cli/cluster/health.h"
@@ -34,11 +32,11 @@ struct cluster_survey {
 /* Returns whether the problem degrades the cluster, because it is neither muted nor a notice. */
 bool cluster_problem_counts(const struct cluster_problem *p);
 
-/* Returns the first problem that counts, or NULL if the cluster is healthy. */
+/* Returns the worst problem that degrades the cluster, or NULL if the cluster is healthy. */
 const struct cluster_problem *cluster_survey_worst(const struct cluster_survey *l);
 
-/* Returns whether the leader knows this worker's unsaved data. A leader of an earlier release shows that by the
- * worker's start time. */
+/* Returns whether the leader knows how much unsaved data this worker has. A leader of an earlier release does not set
+ * `uncounted`, but leaves the worker's start time 0 until it knows. */
 static inline bool cluster_worker_counted(const struct rec_node_info *worker)
 {
     return !worker->uncounted && worker->started_ns;
@@ -49,12 +47,12 @@ static inline bool cluster_worker_counted(const struct rec_node_info *worker)
 int cluster_survey(struct cli *cli, struct cluster_survey *ret);
 void cluster_survey_end(struct cluster_survey *l);
 
-/* Returns the address of a master that reports listening on `said`. For a wildcard, that is its address in the voters'
- * configuration, or else the queried one. */
+/* Returns the address of a master that reports listening on `said`. If `said` is a wildcard, returns the master's
+ * address in the Raft configuration, or else the address at which cv has queried it. */
 struct text cluster_survey_address(const struct cluster_survey *l, const struct master_says *m, struct text said);
 
 /* Finds the leader's node with this role and id (0: any). ret may be NULL. */
 bool cluster_survey_find(const struct cluster_survey *l, const char *role, uint64_t node, struct rec_node_info *ret);
-/* Formats the age of the last good scheduled "backup" or "drill", as "3h2m ago". Returns NULL if the leader makes
- * none. */
+/* Formats the age of the last successful scheduled backup or restore drill, as "3h2m ago". `role` is "backup" or
+ * "drill". Returns NULL if the leader makes none. */
 const char *cluster_survey_age(const struct cluster_survey *l, const char *role, char out[64]);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv cluster status, cv node list and cv health show the cluster's state, and the command that mends each problem. */
+/* cv cluster status, cv node list and cv health show the cluster's state, and the command that fixes each problem. */
 #include <stdio.h>
 #include <string.h>
 

@@ -54,7 +54,8 @@ struct found {
     int error; /* 0: the cluster is known; -CV_NOT_FORMATTED: the directory is empty; otherwise unknown */
 };
 
-/* Reads the cluster of each data directory. An interrupted format is repeated. */
+/* Finds which cluster each data directory belongs to. A directory whose formatting was interrupted is marked as
+ * unformatted, so that it is formatted again. */
 static void check_data(struct host_daemon daemons[HOST_DAEMONS], struct found found[HOST_DAEMONS])
 {
     for (size_t i = 0; i < HOST_DAEMONS; i++) {
@@ -121,7 +122,7 @@ static int make_dir(const struct plan *p, const char *dir)
     char part[4096];
     struct stat st;
     if (stat(dir, &st) == 0 && !(p->user && st.st_uid == 0))
-        return 0; /* the directory exists and has an owner; formatting checks the access */
+        return 0; /* the directory needs no new owner; formatting checks the access */
     for (const char *c = dir + 1;; c++)
         if (*c == '/' || !*c) {
             snprintf(part, sizeof(part), "%.*s", (int)(c - dir), dir);
@@ -205,8 +206,8 @@ static void say_next(const struct host_daemon daemons[HOST_DAEMONS], bool restar
     }
 }
 
-/* Creates the cluster key if the cluster needs one. A new single-host cluster is closed. Any other is closed if the
- * host's key file says so. */
+/* Creates the cluster key for a new single-host cluster, which thus starts closed. An existing key file is kept, and
+ * made readable for the services. Any other cluster is closed only if that file says so. */
 static int ensure_key(struct cli *cli, bool founds_alone)
 {
     char path[PATH_MAX];

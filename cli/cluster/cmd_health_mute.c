@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv health mute and cv health unmute. A mute is a record: its key is the code, and its value is the duration in ms
- * (u64, little-endian). It counts from the record's revision, which is the leader's time, so this host's clock does not
- * matter.
- */
+/* cv health mute and cv health unmute silence a health code for a while. The masters store a mute as a record: its key
+ * is the code, and its value is the duration in ms (u64, little-endian). The duration starts at the record's revision,
+ * which is the leader's time, so this host's clock does not matter. */
 #include <errno.h>
 
 #include "base/bytes.h"
@@ -49,7 +47,7 @@ static int print_mutes(struct cli *cli)
     return cli_printed(cli, 0);
 }
 
-/* Mutes one health code for so many ms. 0 removes the mute. */
+/* Mutes one health code for `ms` milliseconds. 0 removes the mute. */
 static int change_one(struct curvine *cv, const char *code, uint64_t ms)
 {
     char value[sizeof(ms)], note[100], duration[32];

@@ -29,7 +29,7 @@ struct upgrade {
     uint32_t level, newest; /* the committed feature level, and the highest that any member knows */
     struct curvine *cv;
     struct process_list process_list;
-    char version[VERSION_SIZE]; /* the newest release that a daemon runs */
+    char version[VERSION_SIZE]; /* the newest release that any daemon runs */
     uint32_t behind;            /* masters and workers that do not know the newest level, or do not respond */
     uint32_t left;              /* all processes that are not up to date, including those in `behind` */
     char who[NAMED_MAX * 200];  /* the names of the first processes that are not up to date */
@@ -45,7 +45,7 @@ static void upgrade_end(struct upgrade *u)
 }
 
 /* Returns the response of the master beside a journal, or NULL if that master has not responded. */
-static const struct master_says *beside(const struct upgrade *u, uint64_t journal)
+static const struct master_says *master_beside(const struct upgrade *u, uint64_t journal)
 {
     for (uint32_t i = 0; i < u->view.count; i++) {
         const struct master_says *m = &u->view.list[i];
@@ -58,9 +58,9 @@ static const struct master_says *beside(const struct upgrade *u, uint64_t journa
     return NULL;
 }
 
-/* Returns the highest feature level that a master knows. A program from before feature levels reports none, and
- * knows the first. */
-static uint32_t knows(const struct master_says *m)
+/* Returns the highest feature level that a master supports. A master that predates feature levels reports none, and
+ * counts as level 1. */
+static uint32_t supported_level(const struct master_says *m)
 {
     return max(m->response.feature_level_max, 1u);
 }
@@ -87,7 +87,7 @@ static void note_behind(struct upgrade *u, const struct raft_view_member *m, con
     const char *name = *m->client_address ? m->client_address : m->address;
     char words[400];
     if (says)
-        snprintf(words, sizeof(words), "%s knows up to level %u", name, knows(says));
+        snprintf(words, sizeof(words), "%s knows up to level %u", name, supported_level(says));
     else
         snprintf(words, sizeof(words), "%s does not answer", name);
     note_left(u, host_of(name), words);
@@ -102,7 +102,7 @@ static int compare_version(struct text version, const char *other)
 }
 
 /* Returns why a process is not up to date, or NULL if it is, or if the upgrade does not wait for it. */
-static const char *lack_of(const struct upgrade *u, const struct rec_process *p)
+static const char *why_outdated(const struct upgrade *u, const struct rec_process *p)
 {
     if (p->state == PROCESS_OUT)
         return NULL;
@@ -119,8 +119,8 @@ static bool journal_is_in_contact(const struct upgrade *u, const struct raft_vie
     return false;
 }
 
-/* Notes the journals that do not check in. Journals of earlier releases do not check in. The others may need a
- * moment to find a new leader. */
+/* Lists the journals that do not check in with the leader as not up to date, since journals of earlier releases never
+ * check in. Waits a while first, because a current journal may need a moment to find a new leader. */
 static int check_journals(struct upgrade *u, uint64_t deadline_ns)
 {
     char words[400];
@@ -157,7 +157,7 @@ static int check_processes(struct upgrade *u)
         if (p->role != RPC_FUSE && compare_version(p->version, u->version) > 0)
             snprintf(u->version, sizeof(u->version), TEXT_FMT, TEXT_ARG(p->version));
     for (const struct rec_process *p = first; p < end; p++) {
-        const char *lack = lack_of(u, p);
+        const char *lack = why_outdated(u, p);
         if (!lack)
             continue;
         snprintf(words, sizeof(words), "the %s on " TEXT_FMT " %s", process_role_name(p->role), TEXT_ARG(p->host),
@@ -184,11 +184,11 @@ static int survey_cluster(struct cli *cli, struct upgrade *u)
     u->level = max(u->view.leader->response.feature_level, 1u);
     for (uint32_t i = 0; i < u->view.count; i++)
         if (u->view.list[i].error == 0)
-            u->newest = max(u->newest, knows(&u->view.list[i]));
+            u->newest = max(u->newest, supported_level(&u->view.list[i]));
     for (uint32_t i = 0; i < u->view.voters.count; i++) {
         const struct raft_view_member *m = &u->view.voters.members[i];
-        const struct master_says *says = beside(u, m->id);
-        if (!m->journal_only && (!says || knows(says) < u->newest))
+        const struct master_says *says = master_beside(u, m->id);
+        if (!m->journal_only && (!says || supported_level(says) < u->newest))
             note_behind(u, m, says);
     }
     return check_processes(u);
@@ -203,7 +203,7 @@ static struct out *members(const struct upgrade *u)
     struct out *o = out_table(columns, array_size(columns));
     for (uint32_t i = 0; i < u->view.voters.count; i++) {
         const struct raft_view_member *m = &u->view.voters.members[i];
-        const struct master_says *says = beside(u, m->id);
+        const struct master_says *says = master_beside(u, m->id);
         struct rec_node_info self;
         bool known = says && master_self(says, &self);
         out_text(o, *m->client_address ? m->client_address : m->address);
@@ -213,15 +213,15 @@ static struct out *members(const struct upgrade *u)
         else
             out_text(o, NULL);
         if (says)
-            out_number(o, knows(says));
+            out_number(o, supported_level(says));
         else
             out_text(o, NULL);
-        const char *state = m->journal_only           ? "journal only: reads no records"
-                            : !says                   ? "does not answer"
-                            : knows(says) < u->newest ? "behind"
-                                                      : "ok";
+        const char *state = m->journal_only                     ? "journal only: reads no records"
+                            : !says                             ? "does not answer"
+                            : supported_level(says) < u->newest ? "behind"
+                                                                : "ok";
         out_text(o, state);
-        out_colour(o, m->journal_only || (says && knows(says) == u->newest) ? OUT_GOOD : OUT_BAD);
+        out_colour(o, m->journal_only || (says && supported_level(says) == u->newest) ? OUT_GOOD : OUT_BAD);
     }
     return o;
 }
@@ -233,7 +233,7 @@ static struct out *processes(const struct upgrade *u)
     struct out *o = out_table(columns, array_size(columns));
     for (uint32_t i = 0; i < u->process_list.count; i++) {
         const struct rec_process *p = &u->process_list.processes[i];
-        const char *lack = lack_of(u, p);
+        const char *lack = why_outdated(u, p);
         if (p->role == RPC_MASTER && !lack) /* an up-to-date master is already counted among the members */
             continue;
         out_text(o, process_role_name(p->role));

@@ -27,7 +27,7 @@ static void print_wrapped(const char *text)
             putchar('\n');
             column = 0;
         }
-        column += (size_t)printf("%s%.*s", column ? " " : "  ", (int)n, text); /* raw: from health.def */
+        column += (size_t)printf("%s%.*s", column ? " " : "  ", (int)n, text); /* raw: health.def needs no escaping */
         text += n;
         if (*text == '\n') {
             putchar('\n');

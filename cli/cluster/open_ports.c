@@ -28,8 +28,8 @@ static void add(struct open_ports *p, const char *program, const char *address)
         p->r |= buf_printf(&p->shown, "%s%s", p->count > 1 ? ", " : "", text);
 }
 
-/* Adds the ports of the masters. A master reports a wildcard such as "0.0.0.0:8995". The queried address is more
- * useful, unless it is this host's loopback. */
+/* Adds the ports of the masters. A master may report a wildcard such as "0.0.0.0:8995". So the address at which cv has
+ * queried it is listed instead, unless that is a loopback address. */
 static void add_masters(struct open_ports *p, const struct cluster_view *masters)
 {
     for (uint32_t i = 0; i < masters->count; i++) {
@@ -83,7 +83,7 @@ json_t *open_ports_find(struct cli *cli, const struct cluster_view *masters, con
     if (masters) {
         add_masters(&p, masters);
         for (uint32_t i = 0; journals->count > 1 && i < journals->count; i++)
-            add(&p, "cv-journal", journals->members[i].address); /* a single voter opens no port */
+            add(&p, "cv-journal", journals->members[i].address); /* a single voter's journal opens no port */
         add_workers(&p, masters);
     }
     add_http(&p, cli);

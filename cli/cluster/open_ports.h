@@ -8,8 +8,8 @@
 
 #define OPEN_PORTS_TEXT 2560
 
-/* Returns the program and address of each port that is not on a loopback, as a JSON array for the caller, or NULL
- * without memory. `shown` gets the same as a line for people. Only this host's HTTP ports are known, from its
- * configuration. With `masters` NULL only those are listed, since they never require a key. */
+/* Returns the program and address of each port that is not on a loopback, as a JSON array that the caller frees, or
+ * NULL without memory. `shown` gets the same as a line for people. HTTP ports are known only for this host, from its
+ * configuration. If `masters` is NULL, only the HTTP ports are listed, since they never require a key. */
 json_t *open_ports_find(struct cli *cli, const struct cluster_view *masters, const struct raft_view *journals,
                         char shown[OPEN_PORTS_TEXT]);
