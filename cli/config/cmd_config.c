@@ -52,7 +52,7 @@ static int check_selection(struct cli *cli, const struct selection *s)
             for (struct option_ref ref = {(cli)->sections[s_], &(cli)->sections[s_]->options[o_]}; ref.option;         \
                  ref.option = NULL)
 
-/* Adds the output of a formatter of conf/ as a cell. */
+/* Adds the text in b as a cell. r is the result of the function that formatted it; after an error the cell is empty. */
 static void add_text(struct out *o, int r, struct buf *b)
 {
     out_text(o, r == 0 && buf_append(b, "", 1) == 0 ? (char *)b->p : NULL);
@@ -86,7 +86,8 @@ static void add_default(struct out *o, struct option_ref ref)
     add_text(o, r, &b);
 }
 
-/* Reads one file, or only the defaults for NULL, into a new configuration. That also holds the error messages. */
+/* Reads one file, or only the defaults if path is NULL, into a new configuration. After a failure, that configuration
+ * holds the error messages. */
 static int load_file(struct cli *cli, const char *path, struct config **ret)
 {
     int r = config_new(cli->sections, ret);
@@ -164,7 +165,7 @@ static struct wire_list read_settings(struct cli *cli, struct buf *body)
     return settings.list;
 }
 
-/* Returns the setting for this host, or else the one for all hosts. */
+/* Returns the value that cv config set has stored for this option on this host, or else the one for all hosts. */
 static struct rec_setting setting_of(const struct wire_list *settings, struct option_ref ref)
 {
     char key[128], host[HOST_NAME_MAX + 1] = "";

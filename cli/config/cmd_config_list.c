@@ -3,7 +3,7 @@
 #include "base/error.h"
 #include "cli/rpc/process_list.h"
 
-/* Adds the reason of the first process in which the setting is not in effect. */
+/* Adds a cell that names the first process in which the setting is not in effect, and why. */
 static void add_exception(struct out *o, const struct process_list *r, const struct rec_setting *s)
 {
     char text[2 * OPTION_MESSAGE_MAX] = "";

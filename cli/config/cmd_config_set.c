@@ -84,8 +84,8 @@ static int read_items(struct change *c, char **words)
     return c->count ? CLI_OK : cli_usage(c->cli, "which option? cv config list --all shows those that can be set");
 }
 
-/* Checks a setting's unit, and returns an exit status. An unclear unit is refused for history_ms, because a short
- * value deletes the history at once. */
+/* Checks the unit of a setting's value, and returns an exit status. An unclear unit usually only gets a warning. For
+ * master.history_ms it is refused, because a value that is too short deletes the history at once. */
 static int check_unit(struct cli *cli, const struct rec_setting *s)
 {
     char key[128];
@@ -120,7 +120,8 @@ static int check_values(const struct change *c)
     return CLI_OK;
 }
 
-/* Checks the keys of cv config unset. A key that is set may be one that only another version knows. */
+/* Checks the option names of cv config unset. An option that is set is always accepted, because it may be one that only
+ * another version knows. */
 static int check_unset(const struct change *c)
 {
     char why[OPTION_MESSAGE_MAX];
@@ -237,18 +238,19 @@ static int store(struct change *c)
 
 /* ---- the effect in each process ---------------------------------------------------------------------------------- */
 
-static bool begins(struct text key, const char *section)
+static bool is_in_section(struct text key, const char *section)
 {
     return key.n > strlen(section) && memcmp(key.p, section, strlen(section)) == 0;
 }
 
-static bool concerns(const struct change *c, const struct rec_process *p)
+static bool affects_process(const struct change *c, const struct rec_process *p)
 {
     if (p->state == PROCESS_OUT || (c->host.n && !text_equal(c->host, p->host)))
         return false;
     for (const struct rec_setting *s = c->items; s < c->items + c->count; s++)
-        if (begins(s->key, "log") || (p->role == RPC_FUSE ? begins(s->key, "fuse") || begins(s->key, "client")
-                                                          : begins(s->key, process_role_name(p->role))))
+        if (is_in_section(s->key, "log") ||
+            (p->role == RPC_FUSE ? is_in_section(s->key, "fuse") || is_in_section(s->key, "client")
+                                 : is_in_section(s->key, process_role_name(p->role))))
             return true;
     return false;
 }
@@ -256,7 +258,7 @@ static bool concerns(const struct change *c, const struct rec_process *p)
 static bool awaited(const struct rec_process *p, void *arg)
 {
     const struct change *c = arg;
-    return concerns(c, p) && p->revision != c->after.revision;
+    return affects_process(c, p) && p->revision != c->after.revision;
 }
 
 /* The effect of a change on one process, from best to worst. */
@@ -278,14 +280,15 @@ static enum verdict verdict_of(const struct change *c, const struct rec_process 
     rec_for_each (unapplied, u, &p->unapplied)
         if (find_item(c, u.key) && verdict != REFUSED) {
             *why = u.why;
-            /* A mount cannot veto the change, since any user may run one. */
+            /* A mount's refusal does not undo the change, since any user may run a mount. */
             verdict = u.refused && p->role != RPC_FUSE ? REFUSED : OVERRIDDEN;
         }
     return verdict;
 }
 
-/* Lists the processes in which the change is not in effect. counts covers all processes that it concerns. */
-static struct out *exceptions(const struct change *c, uint32_t counts[VERDICTS])
+/* Builds the table of the processes in which the change is not in effect. `counts` gets the number of affected
+ * processes for each verdict, including IN_EFFECT. */
+static struct out *exceptions_table(const struct change *c, uint32_t counts[VERDICTS])
 {
     static const char *const words[VERDICTS] = {"in effect", "overridden", "not reached", "refused"};
     static const struct out_column columns[] = {
@@ -294,7 +297,7 @@ static struct out *exceptions(const struct change *c, uint32_t counts[VERDICTS])
     for (uint32_t i = 0; i < c->after.count; i++) {
         const struct rec_process *p = &c->after.processes[i];
         struct text why = {0};
-        if (!concerns(c, p))
+        if (!affects_process(c, p))
             continue;
         enum verdict verdict = verdict_of(c, p, &why);
         counts[verdict]++;
@@ -328,7 +331,7 @@ static int conclude(struct change *c)
 {
     static const struct out_column columns[] = {{"status", OUT_TEXT}, {"changed", OUT_BOOL}};
     uint32_t counts[VERDICTS] = {0};
-    struct out *others cleanup(out_free_p) = exceptions(c, counts);
+    struct out *others cleanup(out_free_p) = exceptions_table(c, counts);
     uint32_t all = counts[IN_EFFECT] + counts[OVERRIDDEN] + counts[NOT_REACHED] + counts[REFUSED];
     bool take_back = counts[REFUSED] && differs(c) && !c->unset && !c->force;
     int r = take_back ? put(c, c->before.settings, "take back") : 0;

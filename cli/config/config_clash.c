@@ -33,11 +33,11 @@ static void find_port(const struct config *c, struct port *p)
 static bool is_wanted(const char *one, const char *other, bool together)
 {
     bool worker = strcmp(one, "worker") == 0 || strcmp(other, "worker") == 0;
-    return strcmp(one, other) != 0 && worker != together; /* each daemon checks its own section */
+    return strcmp(one, other) != 0 && worker != together; /* each daemon itself checks for clashes within its section */
 }
 
-/* Returns the origin of whichever value is not a default. */
-static const char *chosen(const char *one, const char *other)
+/* Takes the origins of two values, and returns the first that is not "default", if there is one. */
+static const char *non_default_origin(const char *one, const char *other)
 {
     return strcmp(one, "default") != 0 ? one : other;
 }
@@ -57,8 +57,8 @@ static int ports(const struct config *c, bool together, struct buf *lines)
         for (const struct port *q = all; r == 0 && q < p; q++)
             if (is_wanted(p->section, q->section, together) &&
                 ports_check(p->listen, p->number, q->listen, q->number, why, sizeof(why)) < 0)
-                r = buf_printf(lines, "%s: %s.%s: %u is %s.%s, too\n", chosen(p->origin, q->origin), p->section, p->key,
-                               p->number, q->section, q->key);
+                r = buf_printf(lines, "%s: %s.%s: %u is %s.%s, too\n", non_default_origin(p->origin, q->origin),
+                               p->section, p->key, p->number, q->section, q->key);
     }
     return r;
 }
@@ -76,7 +76,7 @@ static int directories(const struct config *c, bool together, struct buf *lines)
         for (size_t k = 0; r == 0 && k < i; k++)
             if (is_wanted(all[i].section, all[k].section, together) && strcmp(all[i].path, all[k].path) == 0)
                 r = buf_printf(lines, "%s: %s and %s cannot share the data directory '%s'\n",
-                               chosen(origins[i], origins[k]), all[k].program, all[i].program, all[i].path);
+                               non_default_origin(origins[i], origins[k]), all[k].program, all[i].program, all[i].path);
     }
     return r;
 }
