@@ -90,7 +90,7 @@ void host_advise(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS]
         hidden |= s == HOST_HIDDEN;
         runs |= s == HOST_RUNNING;
     }
-    if (unformatted && !stopped && !runs && !cli_config_path(cli)) { /* no package made a configuration */
+    if (unformatted && !stopped && !runs && !cli_config_path(cli)) { /* no package has installed a configuration file */
         cli_say(cli,
                 "  next: cv local up                    (a cluster of your own, in ~/.curvine)\n"
                 "     or: cv cluster init --single      (the daemons of this host, with data in /var/lib/curvine)\n");

@@ -29,7 +29,7 @@ struct host_daemon {
 };
 
 #define HOST_USER    "curvine"
-#define HOST_DAEMONS 3 /* equals DATA_DIRS of conf/data_dirs.h */
+#define HOST_DAEMONS 3 /* journal, master, worker; equals DATA_DIRS of conf/data_dirs.h */
 
 /* Inspects all three daemons, in their start order. Returns an exit status, and reports a wrong configuration. */
 int host_inspect(struct cli *cli, struct host_daemon ret[HOST_DAEMONS]);
@@ -43,8 +43,8 @@ const char *host_state_name(enum host_state state);
 /* Returns the services' user if we are root and so can give files to it. Otherwise it returns NULL. */
 const struct passwd *host_user(void);
 
-/* Makes this host's daemons listen on address from their next start on. Unless the user has `requested` that, it
- * applies only where curvine.yaml sets no address. Explains the effect on stderr, and returns an exit status. */
+/* Makes this host's daemons listen on `address` from their next start. Unless the user has `requested` this address,
+ * nothing changes if curvine.yaml sets another one. Explains the effect on stderr, and returns an exit status. */
 int host_listen(struct cli *cli, const char *address, bool requested);
 
 /* Returns whether only this host can reach an address ("127.0.0.1:8995", "unix:/path"). */

@@ -40,7 +40,7 @@ static int try_address(const char *address)
     return r < 0 ? r : net_listen(&a, 0, &fd);
 }
 
-/* Returns the place where curvine.yaml itself sets another address, or NULL. */
+/* Returns where curvine.yaml itself sets a different listen address for the master or the worker, or NULL. */
 static const char *set_elsewhere(const struct config *config, const char *host_file, const char *address)
 {
     static const char *const sections[] = {"master", "worker"};
@@ -63,12 +63,12 @@ static int write_file(const char *path, const char *address, const char *master_
     struct buf b cleanup(buf_fini) = {0};
     int r = buf_printf(&b, "# Written by \"cv cluster init\", which changes it: cv cluster init --listen ADDRESS.\n"
                            "# curvine.yaml overrides it.\n");
-    if (!is_wildcard(address) && !host_is_loopback(address)) /* the master then does not listen on the loopback */
+    if (!is_wildcard(address) && !host_is_loopback(address)) /* clients cannot use the loopback, so name the master */
         r = r
                 ?: buf_printf(&b, "cluster:\n  masters: [\"%s%s%s:%s\"]\n", strchr(address, ':') ? "[" : "", address,
                               strchr(address, ':') ? "]" : "", master_port);
     r = r ?: buf_printf(&b, "master:\n  listen: \"%s\"\nworker:\n  listen: \"%s\"\n", address, address);
-    if (!host_is_loopback(address)) /* a single voter opens no port, but later voters must reach it */
+    if (!host_is_loopback(address)) /* unused with one voter, but voters added later must reach the journal */
         r = r ?: buf_printf(&b, "journal:\n  listen: \"%s\"\n", address);
     return r ?: file_replace(AT_FDCWD, path, &(struct file_content){b.p, b.n, 0644, .ignore_umask = true});
 }

@@ -92,7 +92,8 @@ static bool is_program(pid_t pid, const char *program)
     return strcmp(name, program) == 0;
 }
 
-/* Finds a worker by its socket, because it holds no lock once its first directory is gone. */
+/* Returns the pid of the worker that listens on its unix socket, or 0. The lock file cannot identify a worker whose
+ * first data directory is gone. */
 static pid_t listener_of(const char *dir, const struct local_daemon *d)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -139,8 +140,8 @@ pid_t local_pid(const char *dir, const struct local_daemon *d)
     return holder && is_program(holder, d->program) ? holder : 0;
 }
 
-/* Returns whether a worker's configured folder in the cluster's directory is empty. A disk elsewhere does not count,
- * because it may only be unmounted. */
+/* Returns whether a worker's data directory inside the cluster's directory is empty. A directory on another disk does
+ * not count, because that disk may only be unmounted. */
 static bool was_wiped(struct cli *cli, const char *dir, const struct local_daemon *d, const char *config)
 {
     struct config *c cleanup(config_free_p) = NULL;
@@ -165,7 +166,7 @@ int local_start(struct cli *cli, const char *dir, const struct local_daemon *d, 
     if (wiped)
         print_text(stderr, "%-10s has lost its data, and begins with an empty cache\n", d->name);
     int r = process_start(argv, log, true, deadline_ns, ret);
-    if (r == -ECHILD) { /* the log's last lines, which are shown, give the reason */
+    if (r == -ECHILD) { /* process_start() has shown the log's last lines, which give the reason */
         print_text(stderr, "cv local up: %s ended while it started; its log: %s\n", d->program, log);
         return CLI_FAILED;
     }
@@ -195,7 +196,7 @@ struct leftover {
     pid_t pid;
 };
 
-/* Compares a link in /proc/PID with ours. */
+/* Returns whether the link /proc/PID/NAME leads to the same file as /proc/self/NAME. */
 static bool shares_with_us(pid_t pid, const char *name)
 {
     char theirs[64], ours[64];
@@ -205,7 +206,8 @@ static bool shares_with_us(pid_t pid, const char *name)
     return stat(theirs, &a) == 0 && stat(ours, &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
 }
 
-/* Handles one process in the search for leftover daemons. A container may have a separate cluster at the same path. */
+/* Notes a process if it is a daemon of this cluster whose configuration file was deleted. It must share our mount
+ * namespace and root, because a container may have another cluster at the same path. */
 static int if_left_over(pid_t pid, const char *const *argv, void *arg)
 {
     struct leftover *l = arg;

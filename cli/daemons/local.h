@@ -55,15 +55,15 @@ struct local_size {
     uint64_t capacity;         /* bytes of each worker; 0: together a tenth of the free space, 16 GiB at most */
 };
 
-/* Creates the directories and the configuration, and formats the data (local_set_up.c). The leftovers of a failed
- * attempt are reused or recreated. */
+/* Creates the directories and the configuration, and formats the data (local_set_up.c). Whatever a failed attempt has
+ * left is reused or recreated. */
 int local_set_up(struct cli *cli, const char *dir, struct local_size size);
 
-/* Sets the cluster up with this size unless it exists, and starts the stopped daemons (local_up.c). The command then
- * works on this cluster, and cli borrows dir. Returns an exit status. */
+/* Sets up the cluster with this size unless it exists, and starts its stopped daemons (local_up.c). The rest of the
+ * command then uses this cluster. cli keeps the pointer `dir`. Returns an exit status. */
 int local_up(struct cli *cli, const char *dir, struct local_size size, bool gateway);
 
-/* Refuses if the cluster is set up with another capacity. Returns a status. */
+/* Fails if the cluster is already set up with another capacity. Returns an exit status. */
 int local_check_capacity(struct cli *cli, const char *dir, uint64_t capacity);
 
 /* Returns the pid of the running daemon, or 0. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The gateway of a local cluster: its configuration, a key for its clients, and the environment variables that give
- * programs both. */
+/* Configures the gateway of a local cluster, creates a key for its clients, and prints the environment variables that
+ * those clients need. */
 #include <stdio.h>
 
 #include "auth/auth_file.h"

@@ -28,7 +28,7 @@
 
 #define CAPACITY_MIN (256ull << 20)
 #define CAPACITY_MAX (16ull << 30)
-#define PORT_FIRST   15000u /* the first port to try, below those that the kernel gives to outgoing connections */
+#define PORT_FIRST   15000u /* below the kernel's range of ephemeral ports */
 #define PORT_END     32000u
 #define PORT_TRIES   200
 #define PATH_SIZE    (LOCAL_DIR_MAX + 32)
@@ -41,7 +41,8 @@ static bool is_free(unsigned port)
     return fd >= 0 && bind(fd, (const struct sockaddr *)&a, sizeof(a)) == 0;
 }
 
-/* Opens and locks the file with the last port that this user's clusters got. A negative result is harmless. */
+/* Opens and locks the file that stores the last port assigned to this user's local clusters. Returns -1 if it cannot;
+ * the caller then does without the file. */
 static int open_last_port(void)
 {
     const char *dir = getenv("XDG_RUNTIME_DIR");
@@ -77,13 +78,13 @@ static unsigned free_port(void)
     return 0;
 }
 
-/* The text of a file, until end_file() stores it. */
-struct draft {
+/* A file's text, which is collected in memory until end_file() writes it. */
+struct file_text {
     char *p;
     size_t n;
 };
 
-static int end_file(FILE *f, struct draft *d, const char *path)
+static int end_file(FILE *f, struct file_text *d, const char *path)
 {
     bool failed = ferror(f);
     int r = fclose(f) != 0 || failed ? -ENOMEM : file_replace(AT_FDCWD, path, &(struct file_content){d->p, d->n, 0666});
@@ -100,7 +101,7 @@ static uint64_t default_capacity(const char *dir, unsigned workers)
     return max(min(available / 10, CAPACITY_MAX) / workers, CAPACITY_MIN) >> 20 << 20;
 }
 
-/* Formats a node's folder: "run", "run-2". */
+/* Formats the name of a node's folder: "run" for the first node, "run-2" for the second. */
 static const char *of_node(const char *folder, unsigned node, char out[24])
 {
     snprintf(out, 24, node > 1 ? "%s-%u" : "%s", folder, node);
@@ -143,7 +144,7 @@ static void write_node(FILE *f, const char *dir, unsigned node, unsigned masters
     char name[24];
     write_cluster(f, dir, node, masters);
     for (size_t i = 0; i < array_size(daemons); i++) {
-        fprintf(f, "\n%s:\n  dir: ", daemons[i]); /* raw: a file */
+        fprintf(f, "\n%s:\n  dir: ", daemons[i]); /* raw: this goes to a file, not a terminal */
         put_quoted(f, "%s/%s", dir, of_node(daemons[i], node, name));
         fprintf(f,
                 "\n"
@@ -182,7 +183,7 @@ static int write_worker_config(const char *dir, unsigned worker, struct local_si
 {
     char path[PATH_SIZE];
     local_worker_config(dir, worker, path, sizeof(path));
-    struct draft d = {0};
+    struct file_text d = {0};
     FILE *f = open_memstream(&d.p, &d.n);
     if (!f)
         return -errno;
@@ -199,7 +200,7 @@ int local_add_gateway(struct cli *cli, const char *dir)
     local_gateway_config(dir, path, sizeof(path));
     if (access(path, F_OK) == 0)
         return CLI_OK;
-    struct draft d = {0};
+    struct file_text d = {0};
     FILE *f = open_memstream(&d.p, &d.n);
     if (!f)
         return cli_fail(cli, -errno, NULL, "write '%s'", path);
@@ -216,7 +217,7 @@ static int write_config(const char *dir, unsigned node, struct local_size size)
     unsigned masters = size.masters;
     char path[PATH_SIZE];
     local_config(dir, node, path, sizeof(path));
-    struct draft d = {0};
+    struct file_text d = {0};
     FILE *f = open_memstream(&d.p, &d.n);
     if (!f)
         return -errno;
@@ -238,8 +239,8 @@ static int write_config(const char *dir, unsigned node, struct local_size size)
     return end_file(f, &d, path);
 }
 
-/* Writes all configuration files. curvine.yaml is written last. Once it exists, all files do, and they belong to the
- * user. */
+/* Writes all configuration files, curvine.yaml last. If that file exists, all of them do. They are then left alone,
+ * since the user may have edited them. */
 static int write_configs(const char *dir, struct local_size size)
 {
     char path[PATH_SIZE];
@@ -260,7 +261,8 @@ static int make_dir(const char *path)
     return mkdir(path, 0700) < 0 && errno != EEXIST ? -errno : 0;
 }
 
-/* Stores the new cluster's id before anything is formatted. *ret_again means that an earlier attempt had stored it. */
+/* Chooses the new cluster's id, and stores it before anything is formatted. If an earlier attempt has stored an id,
+ * that one is reused, and *ret_again is set. */
 static int cluster_id(const char *dir, char id[UUID_STRING], bool *ret_again)
 {
     char path[LOCAL_DIR_MAX + 32];
@@ -325,7 +327,7 @@ static int find_peers(struct set_up *s)
     return r ? r : buf_append(&s->peers, "", 1);
 }
 
-/* Writes the journal address of the n-th peer. */
+/* Formats the journal address of the node with this number, counting from 1. */
 static void peer(const struct set_up *s, unsigned node, char *out, size_t size)
 {
     const char *p = (const char *)s->peers.p;
@@ -378,7 +380,7 @@ static int make_dirs(const char *dir, unsigned masters)
     return r < 0 ? r : make_dir(path);
 }
 
-/* Refuses to set up over data that no attempt of ours has left. */
+/* Refuses the set-up if a data directory contains files that do not come from an earlier attempt of ours. */
 static int refuse_foreign_data(struct cli *cli, const char *dir, struct local_size size)
 {
     static const char *const programs[] = {"cv-journal", "cv-master", "cv-worker"};
@@ -446,7 +448,8 @@ int local_set_up(struct cli *cli, const char *dir, struct local_size size)
         return cli_fail(cli, r, NULL, "format the data directories in '%s'", dir);
     snprintf(path, sizeof(path), "%s/cluster-id.new", dir);
     snprintf(done, sizeof(done), "%s/cluster-id", dir);
-    /* The rename is synced before a daemon runs: see remove_folder(). */
+    /* Sync the rename before a daemon runs. If a crash undid it, the next attempt would delete the data directories
+     * (remove_folder()). */
     r = rename(path, done) < 0 ? -errno : file_sync_dir(dir);
     return r < 0 ? cli_fail(cli, r, NULL, "write '%s'", done) : CLI_OK;
 }

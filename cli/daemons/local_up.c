@@ -16,7 +16,7 @@
 #include "conf/program.h"
 
 #define UP_MS       60000
-#define REGISTER_MS 5000 /* the next command may need the worker */
+#define REGISTER_MS 5000 /* how long to wait for the workers to register; the next command may need them */
 
 static int start_all(struct cli *cli, const char *dir)
 {
@@ -39,14 +39,14 @@ static int start_all(struct cli *cli, const char *dir)
     return CLI_OK;
 }
 
-/* Gives the namespace's root directory to the user. The root of a new namespace belongs to root. The user who starts
- * the daemons may act for root, and so gets that directory. */
+/* Makes the user the owner of the namespace's root directory, which belongs to root in a new namespace. The masters
+ * allow that, because the user who runs the daemons may act as root. */
 static int chown_root(struct cli *cli, struct curvine *cv)
 {
     static const struct curvine_caller root = {0};
     struct curvine_attr attr;
     int r = geteuid() == 0 ? 0 : curvine_stat(cv, "/", 0, &attr);
-    /* A key without the right to read the root was issued by this cluster, so the namespace is not new. */
+    /* A key that may not read the root was issued by this cluster. So the namespace is not new, and stays as it is. */
     if (geteuid() == 0 || r == -CV_KEY_TOO_WEAK || (r == 0 && attr.uid != 0))
         return CLI_OK;
     struct curvine_request q = {.op = CURVINE_SETATTR,
@@ -89,8 +89,8 @@ static void say_capacity(struct curvine *cv, unsigned workers)
         print_text(stderr, "the cache holds %s\n", format_size(capacity, size, sizeof(size)));
 }
 
-/* Checks that the cluster serves. A daemon is ready when it listens. Only a request shows whether the cluster
- * serves. */
+/* Checks with a request that the cluster serves. The daemons' readiness does not show that, since a daemon reports it
+ * as soon as it listens. */
 static int check_serves(struct cli *cli, const char *dir)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
