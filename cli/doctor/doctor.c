@@ -23,7 +23,7 @@ void doctor_say(struct doctor *d, enum doctor_state state, const char *action, c
     snprintf(f.action, sizeof(f.action), "%s", action ? cli_typed(d->cli, action) : "");
     d->wrong += state != DOCTOR_OK;
     ssize_t n = write(d->to, &f, sizeof(f));
-    (void)n; /* without a reader, this process is about to be killed */
+    (void)n; /* if the parent no longer reads, it is about to kill this process */
 }
 
 void doctor_node_unreachable(struct doctor *d, const char *node, int error)
@@ -43,7 +43,7 @@ const struct config *doctor_config(struct doctor *d)
 
 bool doctor_survey(struct doctor *d, struct cluster_survey *ret)
 {
-    /* A third of the time for the masters, and another for the journals. */
+    /* Allow a third of the remaining time for querying the masters, and another third for the journals. */
     d->cli->timeout_ms = doctor_left_ms(d) / 3 + 1;
     int status = cluster_survey(d->cli, ret);
     out_free(take(ret->table));

@@ -39,7 +39,7 @@ enum doctor_state {
     DOCTOR_WRONG,   /* something does not work */
 };
 
-/* One line of the output. It goes through a pipe in one write. */
+/* One line of cv doctor's output. The check's process sends it to the parent through a pipe, in one write. */
 struct doctor_finding {
     enum doctor_state state;
     char found[1000];
@@ -68,7 +68,7 @@ const struct config *doctor_config(struct doctor *d);
  * cluster_survey_end(). */
 bool doctor_survey(struct doctor *d, struct cluster_survey *ret);
 
-/* Returns how long the check may still wait for responses, and still have time to report the missing ones. */
+/* Returns how long the check may still wait for responses. That leaves it time to report the missing ones. */
 uint32_t doctor_left_ms(const struct doctor *d);
 
 const char *doctor_name(enum doctor_check check);

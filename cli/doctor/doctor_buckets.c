@@ -16,7 +16,7 @@
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
-/* One node at one attachment. */
+/* The test of one node's access to one attachment's store. */
 struct trial {
     char name[280]; /* "worker HOST:PORT" */
     union {
@@ -39,7 +39,8 @@ static void start(struct query_client *query_client, struct trial *t, uint16_t t
     question_start(query_client, &t->question);
 }
 
-/* Returns the number of trials, which is the same for each attachment. */
+/* Has the leader and each worker that is not down or out test its access to one attachment's store. Returns the number
+ * of tests started, which is the same for each attachment. */
 static uint32_t start_all(const struct cluster_view *v, const struct rec_attachment *m, struct trial *trials,
                           uint64_t deadline_ns)
 {
@@ -59,7 +60,8 @@ static uint32_t start_all(const struct cluster_view *v, const struct rec_attachm
     return n;
 }
 
-/* Gets the store's response to the node. Errors: why the node could not be queried. */
+/* Waits for a node's test, and sets *ret to the store's response to that node. Errors: why the node could not be
+ * queried. */
 static int outcome_of(struct question *q, struct msg_store_check_response *ret)
 {
     struct msg_attachment_update_response leaders;
@@ -84,7 +86,7 @@ static void report(struct doctor *d, const struct rec_attachment *m, struct tria
     for (struct trial *t = trials; t < trials + n; t++) {
         struct msg_store_check_response a = {0};
         int r = outcome_of(&t->question, &a);
-        bool emptied = a.error == ENOENT && !directory; /* a prefix without objects */
+        bool emptied = a.error == ENOENT && !directory; /* a bucket's prefix without objects is no fault */
         struct text said = a.reason.n ? a.reason : text_of(cv_error_text(-(int)a.error));
         if (r < 0 && !d->seen)
             doctor_node_unreachable(d, t->name, r);
@@ -127,7 +129,7 @@ static void check_staleness(struct doctor *d, const struct rec_attachment *m)
     }
 }
 
-/* Warns of a tiny retention of the trash: whoever typed cv trash keep PATH 30 meant days. */
+/* Warns of a tiny retention time of the trash. Whoever typed cv trash keep PATH 30 meant days, but got milliseconds. */
 static void check_trash(struct doctor *d, const struct cluster_view *v, const struct rec_attachment *m)
 {
     const struct msg_trash_list request = {cli_head(), m->attachment, UINT64_MAX};

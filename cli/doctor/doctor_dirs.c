@@ -60,7 +60,7 @@ static bool find_foreign(const char *path, uid_t owner, char *name, size_t size)
     return found;
 }
 
-/* Returns the services' user, or NULL if these are not the services' directories. */
+/* Returns the user of the installed services, or NULL if the configuration in use is not the installed one. */
 static const struct passwd *find_service_user(struct doctor *d)
 {
     const char *path = cli_config_path(d->cli);

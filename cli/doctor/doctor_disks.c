@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv doctor: checks that the disks accept a write, how long a sync takes, and that a worker's disk can punch holes. The
- * test file has no name. */
+/* cv doctor: checks that the disks accept a write, how long a sync takes, and that a worker's disk can punch holes. It
+ * writes to an unnamed temporary file. */
 #include <errno.h>
 #include <fcntl.h>
 
@@ -28,7 +28,7 @@ static int time_sync(int fd, uint64_t *ret_ns)
 static void check(struct doctor *d, const struct doctor_dir *dir)
 {
     uint64_t ns = 0;
-    if (dir->mount.ours || dir->error < 0) /* the check "directories" reports such a directory */
+    if (dir->mount.ours || dir->error < 0) /* the check "directories" reports these cases */
         return;
     int fd cleanup(closep) = open(dir->path, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
     int r = fd < 0 ? -errno : time_sync(fd, &ns);

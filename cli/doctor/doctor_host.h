@@ -12,12 +12,13 @@
 struct doctor_dir {
     const char *section; /* "worker" */
     const char *program; /* "cv-worker" */
-    bool first;          /* this is the first of its daemon's directories */
+    bool first;          /* this is its daemon's first data directory */
     bool chosen;         /* the configuration names the directory; otherwise it is the default */
     char path[4096];
-    struct host_mount mount; /* the mount that holds the directory; one in a Curvine mount is not inspected */
-    int error;               /* 0, or why the directory cannot be opened: -ENOENT, -EACCES, -ENOTDIR ... */
-    pid_t pid;               /* the daemon that runs on the directory; 0: none */
+    /* The mount that holds the directory; if it is Curvine's, the directory is not inspected. */
+    struct host_mount mount;
+    int error; /* 0, or why the directory cannot be opened: -ENOENT, -EACCES, -ENOTDIR ... */
+    pid_t pid; /* the daemon that runs on the directory; 0: none */
 };
 
 /* Calls each() for every directory of every installed daemon. */

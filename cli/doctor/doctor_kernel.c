@@ -19,8 +19,9 @@
 #include "wire/check.h"
 
 #define FUSE_DEVICE makedev(10, 229) /* Documentation/admin-guide/devices.txt */
-/* The kernel's estimated error grows to this many µs while nothing sets the clock (kernel/time/ntp.c). STA_UNSYNC is
- * less reliable, because some programs set it to keep the kernel from writing the hardware clock. */
+/* While nothing synchronizes the clock, the kernel's estimate of its error grows to this many µs (kernel/time/ntp.c).
+ * We test that instead of STA_UNSYNC, which some programs set only to keep the kernel from writing the hardware
+ * clock. */
 #define UNSYNCHRONISED_US 16000000
 
 /* Lists the optional kernel features that are missing. Missing features are not warnings, because most hosts lack

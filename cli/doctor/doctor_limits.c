@@ -9,10 +9,12 @@
 #include "base/file.h"
 #include "cli/doctor/doctor_host.h"
 
-/* A try-out on one host needs few files; a service needs one for each client and each data file in use. */
+/* How many open files a daemon must be allowed. A local cluster needs few. An installed service needs one for each
+ * client and each data file in use. */
 #define FILES_LOCAL   1024
 #define FILES_SERVICE 65536
-/* For the rings of io_uring: about 100 KiB a thread, and they count for all processes of a user together. */
+/* How much locked memory a daemon must be allowed. The rings of io_uring take about 100 KiB a thread, and the limit
+ * covers all processes of a user together. */
 #define LOCKED_BYTES (8ull << 20)
 
 static bool is_local(struct doctor *d)
@@ -67,7 +69,7 @@ void doctor_check_limits(struct doctor *d)
     if (!config)
         return;
     doctor_host_dirs(d, config, check);
-    if (!d->seen && is_local(d)) { /* a daemon inherits this shell's limits, and raises that of files as cv has */
+    if (!d->seen && is_local(d)) { /* check what a daemon would inherit; it raises its file limit as cv has */
         struct rlimit files, locked;
         getrlimit(RLIMIT_NOFILE, &files);
         getrlimit(RLIMIT_MEMLOCK, &locked);

@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv doctor: checks the network between all nodes. This host and each master and worker probe the others
- * (rpc/rpc_probe.h), all at once. In a large cluster, a node probes the masters and the workers that follow it, so each
- * is tried from some thirty others. Only masters probe journals, because a firewall may keep all others out. While the
- * cluster is down, this host probes the masters in its configuration.
- */
+/* cv doctor: checks the network between all nodes. This host and each master and worker test their connections to the
+ * others (rpc/rpc_probe.h), all at once. In a large cluster, a node probes only the masters and the next workers in the
+ * list, so that some thirty others probe each worker. Only masters probe journals, because a firewall may keep all
+ * others out. While the cluster is down, this host probes the masters in its configuration. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -64,7 +62,7 @@ struct node {
     struct msg_net_probe message;
     struct question question;
 
-    /* The faults that others find at this node: who reported each first, and how many did. */
+    /* For each kind of fault that probes find at this node: which node reported it first, and how many did. */
     struct sighting {
         const struct node *by;
         uint32_t count;
@@ -133,7 +131,7 @@ static void add_target(struct node *from, struct node *at)
 {
     uint32_t count = from->message.targets.count;
     const struct rec_probe_target target = {.address = text_of(at->address), .role = (uint8_t)at->role};
-    /* Other hosts know a master under another address than this host's loopback. */
+    /* Other hosts must not probe a master at a loopback address. They know that master under another address. */
     bool ours_only =
         at->role == RPC_MASTER && host_is_loopback(at->address) && *from->address && !host_is_loopback(from->address);
     if (at == from || !*at->address || count == PROBE_TARGETS_MAX || ours_only ||
@@ -236,7 +234,7 @@ static void evaluate_probe(struct network *net, const struct node *from, struct 
     if (r->round_trip_us > SLOW_US)
         note_fault(from, at, FAULT_SLOW, detail);
     snprintf(detail, sizeof(detail), "%" PRIu32 " to it, %" PRIu32 " back", r->mtu, back);
-    if (back && back < r->mtu && back < UINT16_MAX) /* a loopback has one byte more for IPv6 */
+    if (back && back < r->mtu && back < UINT16_MAX) /* a loopback's MTU is one byte larger for IPv6 */
         note_fault(from, at, FAULT_MTU, detail);
 }
 

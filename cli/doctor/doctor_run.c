@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Runs each check of cv doctor in a child process. A hung disk blocks its users forever, whatever signal they get, so
- * such a child is left behind. A thread would not do, because a process with a blocked thread cannot exit.
- */
+/* Runs each check of cv doctor in a child process. A hung disk blocks a process forever, whatever signal it gets, so cv
+ * does not wait for a child that hangs. A thread would not do, because a process with a blocked thread cannot exit. */
 #include "cli/doctor/doctor.h"
 
 #include <errno.h>
@@ -26,7 +24,7 @@ static const struct row {
 #undef DOCTOR
 };
 
-struct patient {
+struct check_process {
     pid_t pid; /* the check's process; 0: the check was not selected */
     int from;
     unsigned findings;
@@ -37,7 +35,8 @@ const char *doctor_name(enum doctor_check check)
     return rows[check].name;
 }
 
-/* Runs in the child. Its stderr is discarded, because the findings repeat what shared functions print there. */
+/* Runs one check in the child process. Its stderr is discarded, because the findings repeat the errors that cv's shared
+ * functions print there. */
 static _Noreturn void run(struct cli *cli, const struct row *row, uint32_t deadline_ms, int to)
 {
     struct doctor d = {.cli = cli, .to = to, .deadline_ns = clock_ns() + deadline_ms * NS_PER_MS};
@@ -51,7 +50,7 @@ static _Noreturn void run(struct cli *cli, const struct row *row, uint32_t deadl
     _exit(0);
 }
 
-static int start(struct cli *cli, const struct row *row, uint32_t deadline_ms, struct patient *p)
+static int start(struct cli *cli, const struct row *row, uint32_t deadline_ms, struct check_process *p)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) < 0)
@@ -65,13 +64,13 @@ static int start(struct cli *cli, const struct row *row, uint32_t deadline_ms, s
         close(ends[0]);
         return r;
     }
-    setpgid(pid, pid); /* both processes call this, since either may run first */
-    *p = (struct patient){.pid = pid, .from = ends[0]};
+    setpgid(pid, pid); /* parent and child both call this, since either may run first */
+    *p = (struct check_process){.pid = pid, .from = ends[0]};
     return 0;
 }
 
 /* Reads the next finding. Returns 1, 0 at the end, or -ETIME. */
-static int next(struct patient *p, uint64_t deadline_ns, struct doctor_finding *ret)
+static int next_finding(struct check_process *p, uint64_t deadline_ns, struct doctor_finding *ret)
 {
     struct pollfd ready = {.fd = p->from, .events = POLLIN};
     for (;;) {
@@ -84,8 +83,8 @@ static int next(struct patient *p, uint64_t deadline_ns, struct doctor_finding *
     }
 }
 
-/* Kills the child, without waiting for one that hangs. */
-static void end(struct patient *p)
+/* Kills the child, and reaps it if it has ended. It does not wait, because the child may hang. */
+static void end_child(struct check_process *p)
 {
     kill(-p->pid, SIGKILL);
     close(p->from);
@@ -96,19 +95,19 @@ static void end(struct patient *p)
 int doctor_run(struct cli *cli, const bool wanted[DOCTOR_CHECKS], uint32_t deadline_ms,
                void (*each)(enum doctor_check check, const struct doctor_finding *f, void *arg), void *arg)
 {
-    struct patient patients[DOCTOR_CHECKS] = {0};
+    struct check_process patients[DOCTOR_CHECKS] = {0};
     uint64_t deadline_ns = clock_ns() + deadline_ms * NS_PER_MS;
     int r = 0;
     for (unsigned i = 0; r == 0 && i < DOCTOR_CHECKS; i++)
         if (wanted[i])
             r = start(cli, &rows[i], deadline_ms, &patients[i]);
     for (unsigned i = 0; i < DOCTOR_CHECKS; i++) {
-        struct patient *p = &patients[i];
+        struct check_process *p = &patients[i];
         struct doctor_finding f;
         int more = 0;
         if (!p->pid)
             continue;
-        for (; r == 0 && (more = next(p, deadline_ns, &f)) > 0; p->findings++)
+        for (; r == 0 && (more = next_finding(p, deadline_ns, &f)) > 0; p->findings++)
             each((enum doctor_check)i, &f, arg);
         if (r == 0 && (more < 0 || !p->findings)) {
             f = (struct doctor_finding){.state = DOCTOR_WRONG};
@@ -117,7 +116,7 @@ int doctor_run(struct cli *cli, const bool wanted[DOCTOR_CHECKS], uint32_t deadl
             snprintf(f.action, sizeof(f.action), "%s", more < 0 ? rows[i].hangs : "");
             each((enum doctor_check)i, &f, arg);
         }
-        end(p);
+        end_child(p);
     }
     return r;
 }
