@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv freeze fixes the content of an attached data set, and cv thaw releases it (freeze.h). */
+/* cv freeze makes the content of an attached data set immutable, and cv thaw lets it follow its store again
+ * (freeze.h). */
 #include <unistd.h>
 
 #include "attachment/store_name.h"
@@ -77,7 +78,7 @@ static void warn_of_loss(const struct freeze_set *s, bool pins)
         cli_say(s->cli, "  to keep all of it in the cache: cv freeze --pin :%s\n", SHELL(s->path));
 }
 
-/* Runs another command of cv, with its output on stderr because that is not our result. */
+/* Runs another command of cv with its output redirected to stderr, because stdout is for the result of this command. */
 static int run_aside(struct cli *cli, int (*command)(struct cli *, int, char **), const char *name, char *option,
                      struct text path)
 {
@@ -155,7 +156,7 @@ static int attach(struct order *o)
     return status;
 }
 
-/* Flushes the writable attachments that overlap the set, because the store lags behind them. */
+/* Flushes the writable attachments whose stores overlap the data set, so that the freeze sees their unsaved changes. */
 static int flush_writers(struct freeze_set *s, const struct rec_attachment *of)
 {
     struct store_name frozen, written;
@@ -303,8 +304,8 @@ static void *end_search_later(void *arg)
     return NULL;
 }
 
-/* Returns 0 if the cache has no only copy of a file. Errors: -CV_FROZEN with an example; -CV_DEADLINE; those of the
- * queries. */
+/* Searches for a few seconds for a frozen file whose only copy is in the cache. Returns 0 if there is none. Errors:
+ * -CV_FROZEN if there is one, named in sole->example; -CV_DEADLINE; those of the queries. */
 static int search_briefly(struct sole_search *sole, struct cluster_map *map)
 {
     const _Atomic bool *before = client_thread.give_up;
@@ -315,13 +316,13 @@ static int search_briefly(struct sole_search *sole, struct cluster_map *map)
     if (r < 0 && sole->is_late)
         r = -CV_DEADLINE;
     thread_join(&sole->timer);
-    for (unsigned w = 0; r == 0 && w < map->count; w++) /* the search would skip a worker that is down */
+    for (unsigned w = 0; r == 0 && w < map->count; w++) /* fail if a worker is down, since the search has skipped it */
         r = map->workers[w].in && !map->workers[w].up ? -CV_UNREACHABLE : 0;
     return r;
 }
 
-/* Pauses before a thaw that may lose data. Released scripts run cv thaw on terminals too. So it reads no input,
- * refuses nothing, and takes a bounded time. */
+/* Warns and pauses before a thaw that may lose data, so that the user can press Ctrl-C. Existing scripts run cv thaw on
+ * terminals too. So this function reads no input, refuses nothing, and takes a bounded time. */
 static void pause_before_loss(struct freeze_set *s)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
@@ -354,7 +355,8 @@ int cmd_thaw(struct cli *cli, int argc, char **argv)
         return status;
     const bool changes = s.attachment.freeze.state;
     const bool may_lose = frozen_lacks_versions(&s.attachment) && !cli_flag(cli, "yes") && cli->form < OUT_AS_JSON;
-    /* Ctrl-C reaches only the foreground of a terminal. A pause could exceed --timeout. */
+    /* Pause only in the foreground of a terminal, where Ctrl-C reaches us. Never pause with --timeout, which the pause
+     * could exceed. */
     const bool searches = may_lose && tcgetpgrp(STDERR_FILENO) == getpgrp() && !cli->timeout_ms;
     if (searches)
         pause_before_loss(&s);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv freeze and cv thaw (wire/freeze.h, docs/guides/training.md). Each file calls those below it:
+ * cv freeze makes an attached data set (a "set") immutable, and cv thaw undoes that. See wire/freeze.h and
+ * docs/guides/training.md. Each file calls those below it:
  *
  *      cmd_freeze.c        arguments, attaching, and the output
  *      freeze_steps.c      leads an attachment through the states of a freeze       freeze_check.c   --check
- *      freeze_compare.c    has the master list all directories                      freeze_digest.c  the digest of the
- *                          rows
+ *      freeze_compare.c    has the master list all directories                      freeze_digest.c  the set's digest
  *      freeze_set.c        the attachment, as the leader has it
  */
 #pragma once
@@ -25,7 +25,7 @@ struct freeze_set {
     struct wire_list attachments;     /* all attachments. This field and the next borrow from `list` */
     struct rec_attachment attachment; /* the attachment at `path` */
     struct buf list;
-    char reason[800]; /* the reason in the leader's last response to a step */
+    char reason[800]; /* the leader's reason in its last response to freeze_set_step() */
 };
 void freeze_set_fini(struct freeze_set *s);
 
@@ -38,9 +38,9 @@ void freeze_set_detach(struct freeze_set *s); /* also prints the outcome */
 int freeze_set_fail(struct freeze_set *s, int r, const char *what, const char *path);
 
 struct freeze_comparison {
-    bool takes;                /* the differences are imported */
+    bool takes;                /* import the differences, rather than only report them */
     struct progress *progress; /* counts the files: as work to do if `takes` is set, or else as done */
-    /* Called for each named difference, on any thread. It may be NULL. */
+    /* Called for each difference whose name the master reports, on any thread. It may be NULL. */
     void (*each)(struct freeze_comparison *c, const struct rec_store_change *change, const char *path);
     /* The results of the comparison. */
     uint64_t differences, left_out;
@@ -56,8 +56,8 @@ struct freeze_digest {
     uint8_t sum[FREEZE_DIGEST_BYTES];
     char where[PATH_MAX]; /* the path at which an error occurred */
 };
-/* Computes the digest of the set. Errors: -EAGAIN if a directory lacks names; -ENODATA if a file has no ETag; those
- * of listing. */
+/* Computes the digest of the data set. Errors: -EAGAIN if a directory lacks names; -ENODATA if a file has no ETag;
+ * those of listing. */
 int freeze_digest(struct freeze_set *s, struct freeze_digest *ret);
 const char *freeze_digest_format(const void *sum, char out[FREEZE_DIGEST_SIZE]);
 
@@ -68,6 +68,7 @@ struct freeze_wish {
     const char *digest; /* the digest that the set must have; NULL: any */
     bool detaches;      /* detach the store after a failure */
 };
-/* Freezes the set. Afterwards s has the frozen attachment. s->reason may say why it has no versions. */
+/* Freezes the data set. Afterwards s->attachment is the frozen attachment. s->reason may say why the freeze cannot use
+ * the store's object versions. */
 int freeze_steps(struct freeze_set *s, const struct freeze_wish *wish);
 int freeze_check(struct freeze_set *s);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv freeze --check. A listing finds the objects that differ in the store, and only their files are read. */
+/* cv freeze --check finds the frozen files that are lost, or that only the cache still has. It lists the store to find
+ * the objects that have changed, and reads only their files. */
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -39,7 +40,8 @@ static void check_object(struct freeze_comparison *comparison, const struct rec_
     struct check *c = container_of(comparison, struct check, comparison);
     char shown[PATH_MAX + 1];
     const int r = change->what == STORE_ADDED ? 0 : read_all(c->set->cv, path);
-    /* Without a history, a listing does not show that the store keeps the version. */
+    /* With FREEZE_VERSIONS, a listing does not show whether the store keeps the old version. So a file that can be read
+     * is not reported. */
     if (r == 0 || (r > 0 && c->set->attachment.freeze.versions == FREEZE_VERSIONS))
         return;
     if (r < 0 && r != -CV_STALE_IDENTITY)

@@ -110,7 +110,7 @@ static void run_task(struct thread_task *task)
     struct pass *p = t->pass;
     const int r = interrupted() || p->error ? -ECANCELED : compare(t) ?: add_children(t);
     pthread_mutex_lock(&p->lock);
-    /* The second listing will detect a directory that has vanished. */
+    /* While importing, ignore a directory that has vanished. The second listing will detect that. */
     if (r < 0 && !p->error && !(tree_is_gone(r) && p->comparison->takes)) {
         p->error = r;
         snprintf(p->comparison->where, sizeof(p->comparison->where), "%s", t->path);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The digest is the SHA-256 of all entries, depth first and in the bytewise order of names. Each is some fields, and a zero byte ends
- * each field:
+ * Computes the digest that identifies a frozen data set. It is the SHA-256 of all entries, depth first and in the
+ * bytewise order of names. An entry has these fields, and a zero byte ends each field:
  *
  *      d PATH          f PATH SIZE ETAG          l PATH TARGET
  *
@@ -20,7 +20,7 @@
 
 struct walk {
     struct freeze_set *set;
-    struct freeze_digest *digest; /* its `where` is the current entry's path */
+    struct freeze_digest *digest; /* digest->where holds the current entry's path */
     EVP_MD_CTX *sum;
 };
 
@@ -34,7 +34,8 @@ static int add_name(struct walk *w, const char *kind)
     return add_field(w, kind) ?: add_field(w, w->digest->where + strlen(w->set->path) + 1);
 }
 
-/* Adds a file to the digest. Only an ETag lets a worker detect other bytes of the same size. */
+/* Adds a file to the digest. A file with content must have an ETag. Without one, a worker could not detect that the
+ * object was replaced by another of the same size. */
 static int add_file(struct walk *w, uint64_t size, const char *etag)
 {
     char digits[24];

@@ -4,7 +4,8 @@
 #include "cli/freeze/freeze.h"
 #include "client/rpc/client_query.h"
 
-/* The leader queries the store up to four times, and reports no progress in between. */
+/* The timeout for one change of the freeze state. The leader queries the store up to four times, and reports no
+ * progress in between. */
 #define STEP_MS (3 * CLI_STORE_MS)
 
 void freeze_set_fini(struct freeze_set *s)

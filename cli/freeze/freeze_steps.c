@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Leads an attachment through the states of a freeze. Each iteration reads its state, and takes the next step. A
- * command first begins a new round, so that the set is not older than the command. If another command then begins a
- * later round, both work on that.
- */
+/* Takes an attachment through the states of a freeze, for cv freeze. Each iteration reads the state, and takes the next
+ * step. The command first begins a new round of listings of the store, so that the frozen content is not older than the
+ * command. If another command then begins a later round, both commands work on that round. */
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -129,7 +127,8 @@ static int report(struct steps *t, int r)
     }
 }
 
-/* Undoes an unfinished freeze, so that it is not mistaken for a complete one. Another command's round stays. */
+/* Undoes an unfinished freeze, so that it is not mistaken for a complete one. If another command has begun the current
+ * round of listings, the freeze is left to that command. */
 static void undo(struct steps *t, int status)
 {
     struct freeze_set *s = t->set;
@@ -165,7 +164,7 @@ int freeze_steps(struct freeze_set *s, const struct freeze_wish *wish)
     progress_start(&t.progress, s->cli, "freeze", stderr);
     t.progress.leaves = "it may be half frozen: repeat the command, or run cv thaw";
     interrupt_hold(true);
-    /* Both errors mean that another command was faster. */
+    /* -CV_CONFLICT and -CV_FROZEN mean that another command has changed the state first, so try the next step. */
     while ((r = next_step(&t)) == 0 || r == -CV_CONFLICT || r == -CV_FROZEN)
         continue;
     progress_stop(&t.progress);
