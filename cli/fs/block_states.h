@@ -9,7 +9,7 @@ struct block_states {
     struct curvine *cv;
     const struct cluster_map *map;
     uint64_t inode;
-    /* The responses, in the map's order. */
+    /* Each worker's current page, in the order of the workers in the map. */
     struct buf *bodies;
     struct msg_block_list_response *responses;
     int *errors;

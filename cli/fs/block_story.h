@@ -6,7 +6,8 @@
 
 #define BLOCK_STORY_MAX 200
 
-/* Describes a block that a store has. `worker` serves the block, and s is its state there, or NULL. */
+/* Writes to `out` how a block of a stored object came to be cached, or why it is not. `worker` serves the block, and s
+ * is its state there, or NULL. */
 void block_story(struct curvine *cv, uint64_t worker, const struct rec_block *b, const struct rec_block_state *s,
                  char out[BLOCK_STORY_MAX]);
 

@@ -121,7 +121,7 @@ static void print_removed(void *arg)
             isatty(STDERR_FILENO) ? "\r\033[K" : "", (unsigned long long)rm->removed);
 }
 
-/* Removes one entry of a tree. A directory is removed after its content, so the pending requests must finish first. */
+/* Removes one entry of a tree. Before it removes a directory, it waits for the pending removals of its content. */
 static int rm_entry(const struct tree_entry *e, void *arg)
 {
     struct rm *rm = arg;
@@ -207,7 +207,7 @@ static int rm_check(struct cli *cli, struct curvine *cv, const char *path, const
     struct curvine_attr attr;
     if (strspn(path, "/") == strlen(path))
         return cli_usage(cli, "the root of the namespace cannot be removed; name what is in it");
-    if (ends_in_dots(path)) /* the name could not be removed, but its content would be */
+    if (ends_in_dots(path)) /* the name itself could not be removed, but all below it would be */
         return cli_usage(cli, "':%s' ends in '.' or '..': name what is to be removed", path);
     int r = tree_check_removal(cv, NULL, path, 0, &attr);
     char refused[PATH_MAX] = "";

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fs put, get, cp: copy files and trees into, out of and within the namespace. */
+/* cv fs put, get and cp copy files and trees into, out of and within the namespace. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -33,7 +33,7 @@ struct copying {
     bool workerless; /* no worker is up that could take data */
     unsigned threads;
     /* The fields below describe the source that is being copied. */
-    const char *target; /* the target path of the source's top */
+    const char *target; /* the path to which the source's top is copied */
     size_t prefix;      /* the length of the prefix of source paths that `target` replaces */
 };
 
@@ -250,7 +250,8 @@ static void read_flags(struct copying *c)
     c->threads = (unsigned)cli_number(c->cli, "threads", 0);
 }
 
-/* Returns whether no worker is up. Small files then go to the master, and all others can fail without waiting. */
+/* Returns whether no worker is up. Small files can then still be copied, because the master stores them. All other
+ * files fail at once instead of waiting for a worker. */
 static bool has_no_worker(struct curvine *cv)
 {
     struct cluster_map map;
@@ -261,7 +262,8 @@ static bool has_no_worker(struct curvine *cv)
     return !any;
 }
 
-/* Copies all sources to the target. The arguments are already paths, on the sides that c names. */
+/* Copies all sources to the target. The arguments are plain paths. c->from and c->to say whether they are local or in
+ * the namespace. */
 static int copy_all(struct copying *c, const char *verb, char **sources, int n, const char *target)
 {
     struct curvine_attr attr;
@@ -274,7 +276,7 @@ static int copy_all(struct copying *c, const char *verb, char **sources, int n, 
                         "into '%s%s'", c->to == COPY_CLUSTER ? ":" : "", target);
     }
     c->workerless = c->to == COPY_CLUSTER && has_no_worker(c->cv);
-    if (c->to == COPY_CLUSTER) /* if this allocation fails, each step just waits for the journal */
+    if (c->to == COPY_CLUSTER) /* if this runs out of memory, each change just waits for its commit */
         (void)client_provisional_start(c->cv, NULL, PROVISIONAL_COPIES);
     progress_start(&c->progress, c->cli, verb, NULL);
     c->progress.leaves = "unfinished copies may be left there as .NAME.cv-XXXXXXXX: remove them";

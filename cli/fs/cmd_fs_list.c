@@ -61,7 +61,7 @@ static int print_line(struct lines *l, const char *before, const char *name)
     if (l->terminal && !shown)
         return -ENOMEM;
     errno = 0;
-    if (printf("%s%s\n", before, shown ? shown : name) < 0) /* raw: escaped for a terminal; a script needs the name */
+    if (printf("%s%s\n", before, shown ? shown : name) < 0) /* raw: escaped for a terminal; scripts need the name */
         l->error = errno ? -errno : -EIO;
     return l->error;
 }
@@ -72,11 +72,11 @@ struct listing {
     struct cli *cli;
     struct curvine *cv;
     bool recursive, itself;
-    bool several;    /* several paths were given, so names are shown with their path */
+    bool several;    /* several paths were given, so names show their path */
     struct out *out; /* the table of the listing; NULL: only names are printed */
     struct lines lines;
     const char *path; /* the directory that is being listed */
-    size_t prefix;    /* the length that is stripped from each path */
+    size_t prefix;    /* the length of the prefix that is stripped from each path */
     bool any;         /* at least one path exists */
 };
 
@@ -122,8 +122,8 @@ static int list_path(struct listing *l, const char *path)
     else if (r == 0)
         r = curvine_list(l->cv, attr.inode, list_entry, l); /* the entries come in the order of their names */
     if (r == 0 || l->lines.error || (l->out && out_error(l->out) < 0))
-        return CLI_OK; /* printing reports the error */
-    fflush(stdout);    /* the results come before the error */
+        return CLI_OK; /* the caller reports an error of the output when it prints */
+    fflush(stdout);    /* print the results before the error */
     return cli_fail_path(l->cli, r, "list", where);
 }
 
@@ -181,7 +181,8 @@ static int stat_path(struct cli *cli, struct curvine *cv, const char *typed, int
     return CLI_OK;
 }
 
-/* One path prints as a record. Several are records for people, and one array for scripts. */
+/* One path is printed as a record. Several paths are printed as several records for people, and as one array for
+ * scripts. */
 int cmd_fs_stat(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {
@@ -267,7 +268,8 @@ static int find_entry(const struct tree_entry *e, void *arg)
     return out_error(f->out);
 }
 
-/* Parses the age of cv fs find. A bare number counts days, as in find(1). Otherwise the unit counts, as in "12h". */
+/* Parses an age for cv fs find, such as "12h", into its length and its unit. A bare number counts days, as in
+ * find(1). */
 static int parse_age(const char *value, uint64_t *ret_ms, uint64_t *ret_unit_ms)
 {
     char days[32], one[32];
@@ -332,7 +334,7 @@ int cmd_fs_find(struct cli *cli, int argc, char **argv)
             break;
         if (r == 0)
             continue;
-        fflush(stdout); /* the results come before the error */
+        fflush(stdout); /* print the results before the error */
         status = max(status, cli_fail_path(cli, r, "search", where));
     }
     if (f.out && status != CLI_OK)

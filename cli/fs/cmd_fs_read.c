@@ -76,7 +76,7 @@ int cmd_fs_cat(struct cli *cli, int argc, char **argv)
             r = copy_out(file, 0, UINT64_MAX);
         if (r == -EPIPE)
             return CLI_OK;
-        if (file && (r == -EACCES || r == -CV_UFS_FAILED)) /* the masters have allowed the open, so the store refuses */
+        if (file && (r == -EACCES || r == -CV_UFS_FAILED)) /* the open succeeded, so the store has refused */
             return cli_fail(cli, r, "cv top events shows the store's message", "read %s", argv[i]);
         status = done(cli, r, argv[i] + 1);
     }

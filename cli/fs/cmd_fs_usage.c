@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fs df, du, blocks: how much space is used, and where. */
+/* cv fs df, du and blocks show how much space is used: on each worker, below a directory, and by a file's blocks. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,7 +24,7 @@
 
 struct space {
     uint64_t capacity, used, only_here, free;
-    bool uncounted; /* the value of only_here is not known */
+    bool uncounted; /* the worker's unsaved bytes, only_here, are unknown */
     bool closed;    /* the worker takes no data, though it may have free space */
 };
 
@@ -103,9 +103,9 @@ struct sums {
     uint64_t files, directories, bytes, space, cached, dirty; /* `space` leaves out holes */
 };
 
-/* The state of cv fs du. A directory comes after its content, so one sum for each level of the tree is enough:
- * below[n] has the entries so far below the directory at depth n. Directories below the shown depth count for the
- * last one shown. */
+/* The state of cv fs du. The walk visits a directory after its content, so one sum for each level of the tree is
+ * enough. below[n] sums the entries seen so far in the current directory at depth n. Directories deeper than `depth`
+ * are added to their deepest ancestor that is shown. */
 struct usage {
     struct curvine *cv;
     struct cluster_map *map; /* NULL: the workers are not queried */
@@ -188,7 +188,8 @@ static int add_usage(const struct tree_entry *e, void *arg)
     return out_error(u->out);
 }
 
-/* Returns whether a quota on this directory has the sums. */
+/* Shows a directory's sums from its quota's counters, without a walk. Returns false if no quota there has complete
+ * sums. */
 static bool show_from_quota(struct usage *u, const char *path)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -205,8 +206,9 @@ static bool show_from_quota(struct usage *u, const char *path)
     return true;
 }
 
-/* Walks a tree and sums its usage. Only a known name can have blocks, so a walk for the cache lists no store. The
- * path itself may be new. */
+/* Walks a tree and sums its usage. Only names that the master has imported can have cached blocks. So a walk that
+ * counts cached bytes lists no store (OP_KNOWN). Only `path` itself is looked up in the store if the master lacks
+ * it. */
 static int walk_usage(struct usage *u, const char *path, char where[PATH_SIZE])
 {
     const struct client_thread before = client_thread;
@@ -288,7 +290,7 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
 
 struct block_table {
     struct out *out;
-    bool for_scripts; /* scripts expect the released words for unsaved blocks */
+    bool for_scripts; /* use the released words for unsaved blocks, which scripts expect */
     struct cluster_map map;
     struct block_states states;
     uint64_t shown;

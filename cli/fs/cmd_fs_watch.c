@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv fs watch prints the changes that any host makes below a path. It holds leases as a mount does, and checks the
- * names in their notices. It also lists everything periodically, which renews the leases and finds changes in a bucket
- * or a shared-hot directory.
- */
+/* cv fs watch prints the changes that any host makes below a path. It holds leases as a mount does, and checks each
+ * name for which the master sends a change notice. It also lists everything periodically. That renews the leases. It
+ * also finds changes in a bucket, and in a directory that too many clients share for the master to lease it. */
 #include <errno.h>
 #include <limits.h>
 #include <poll.h>
@@ -21,7 +19,7 @@
 #include "client/cache/client_listen.h"
 
 #define AGAIN_MS (LEASE_TERM_MS / 2)
-#define ENOUGH   (-EPIPE) /* ends the command like a closed pipe */
+#define ENOUGH   (-EPIPE) /* ends the command without an error, as a closed pipe does */
 
 struct feed {
     struct watch watch;

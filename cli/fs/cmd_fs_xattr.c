@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fs xattr: extended attributes. */
+/* cv fs xattr lists, reads, sets and removes the extended attributes of a file. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv why shows which way a read from this host takes, and why it takes no faster one. Each block of a file takes one
- * of the ways below, which are summed by worker. For a directory, the first files are examined. */
+/* cv why shows where a read from this host gets its data, and why it uses no faster source. It assigns each block of a
+ * file to one of the sources in enum way, and sums the bytes by worker. For a directory, it examines the first
+ * files. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -56,7 +57,7 @@ enum way {
 };
 
 static const struct {
-    const char *from; /* a released word: scripts compare it */
+    const char *from; /* the source's name; it must not change, since scripts compare it */
     const char *text;
 } ways[WAYS] = {
     [WAY_ZEROS] = {"zeros", "never written, so nothing is read"},
@@ -95,7 +96,7 @@ struct why {
     struct out *blocks;  /* the table of one file's blocks; NULL: the path is a directory */
     uint64_t block_count;
     bool all_blocks, has_written;
-    enum health_code trouble; /* a problem that the leader reports on the path of these reads; HEALTH_CODES: none */
+    enum health_code trouble; /* a problem of the cluster that affects these reads; HEALTH_CODES: none */
     char trouble_text[700];
     struct buf lost_body;
     struct wire_list lost; /* the records of lost files */
@@ -125,7 +126,8 @@ static enum way way_from(const struct why *y, unsigned w)
     return access(strncmp(socket, "unix:", 5) ? socket : socket + 5, R_OK | W_OK) == 0 ? WAY_LOCAL : WAY_SOCKET;
 }
 
-/* Returns a worker that is up and has a replica: the least avoided one, preferably on this host. y->map.count: none. */
+/* Returns the index of a worker that is up and has a replica of the block, or y->map.count if there is none. Like a
+ * reader, it prefers the lowest `avoid`, and then this host. */
 static unsigned replica_of(const struct why *y, const struct block_place *b)
 {
     unsigned found = y->map.count;
@@ -161,8 +163,8 @@ static unsigned worker_of(const struct why *y, const struct block_place *b)
     return y->map.count;
 }
 
-/* Gets a block's state at worker w. A power cut shortens a written block to what was synced. Only the master knows
- * how long it was. */
+/* Gets a block's state at worker w. A written block that is shorter than the master's length is marked as damaged. A
+ * power cut shortens a block to what was synced, and only the master knows how long it was. */
 static int state_at(struct why *y, const struct block_place *b, unsigned w, struct rec_block_state *ret)
 {
     const int r = block_states_find(&y->states, w, b->block.index, ret);
@@ -171,9 +173,9 @@ static int state_at(struct why *y, const struct block_place *b, unsigned w, stru
     return r;
 }
 
-/* Queries the worker that a reader would use for the block's state. A worker that does not respond is not queried
- * again. For a block that a store has, the next worker is queried then, as a reader would do. members[].up keeps the
- * master's value. */
+/* Gets the block's state from the worker that a reader would use. A worker that does not respond is marked as down in
+ * y->map.workers, and is not queried again. If a store has the block, the next worker is then tried, as a reader would
+ * do. y->map.members[].up keeps what the master has reported. */
 static int query_block_state(struct why *y, const struct block_place *b, unsigned *ret_worker,
                              struct rec_block_state *ret)
 {
@@ -188,8 +190,8 @@ static int query_block_state(struct why *y, const struct block_place *b, unsigne
     }
 }
 
-/* Tries the other replicas when one has lost the block, as a reader would. Changes the arguments only if it finds
- * one. */
+/* If the first replica has failed (r), or is lost or damaged, looks for an intact one, as a reader would. If it finds
+ * one, it sets *worker and *state and returns 0. Otherwise it returns r. */
 static int query_other_replicas(struct why *y, const struct block_place *b, int r, unsigned *worker,
                                 struct rec_block_state *state)
 {
@@ -227,7 +229,7 @@ static struct out *blocks_table(void)
 static void list_block(struct why *y, const struct block_place *b, unsigned w, enum way way,
                        const struct rec_block_state *s, uint64_t held)
 {
-    const struct rec_worker *worker = &y->map.workers[w]; /* the entry after the last worker is all zero */
+    const struct rec_worker *worker = &y->map.workers[w]; /* w == map.count gives an all-zero entry */
     char story[BLOCK_STORY_MAX] = "", tier[TIER_SET_TEXT];
     if (!y->blocks || (y->block_count++ >= BLOCKS_SHOWN && !y->all_blocks))
         return;
@@ -261,7 +263,8 @@ static unsigned place_in_map(const struct why *y, uint64_t worker)
     return w;
 }
 
-/* Returns the worker of this host with all of a block that another host owns. y->map.count: none. */
+/* If another host's worker owns the block, returns the index of a local worker that has all of it. Otherwise, or if
+ * there is none, returns y->map.count. */
 static unsigned host_copy_of(struct why *y, const struct block_place *b, unsigned owner, uint64_t length,
                              struct rec_block_state *ret)
 {
@@ -271,7 +274,8 @@ static unsigned host_copy_of(struct why *y, const struct block_place *b, unsigne
     return y->map.count;
 }
 
-/* Returns the worker from which the owner would copy all of a block. y->map.count: none. */
+/* Returns the index of the worker from which the block's owner would copy the whole block instead of reading the store,
+ * or y->map.count if there is none. */
 static unsigned peer_of(struct why *y, const struct block_place *b, unsigned owner, uint64_t length,
                         struct rec_block_state *ret)
 {
@@ -280,7 +284,7 @@ static unsigned peer_of(struct why *y, const struct block_place *b, unsigned own
         return y->map.count;
     unsigned n =
         place_order(y->map.members, y->map.count, b->block.inode, b->block.index, BLOCK_PEERS_QUERIED + 1, order);
-    if (b->block.base_version > 1) /* a later base version means that the file was uploaded */
+    if (b->block.base_version > 1) /* the file was uploaded, so try the worker that kept the block */
         order[n++] = block_story_holder(y->cv, y->map.workers[owner].worker, &b->block);
     for (unsigned i = 0; i < n; i++)
         if (held_by(y, b, place_in_map(y, order[i]), ret) >= length)
@@ -363,7 +367,7 @@ static int add_entry(const struct tree_entry *e, void *arg)
     return S_ISREG(e->attr.mode) ? add_file(y, &e->attr) : 0;
 }
 
-/* ---- what it means --------------------------------------------------------------------------------------------------------- */
+/* ---- the verdict and the advice ---------------------------------------------------------------------------------- */
 
 static uint64_t bytes_of(const struct why *y, enum way first, enum way last)
 {
@@ -402,7 +406,8 @@ static bool is_on_the_way(const struct why *y, const struct rec_node_info *probl
     return false;
 }
 
-/* Finds a problem on the path of the reads that clients and workers have reported to the leader. */
+/* Finds the worst problem that affects these reads, among those that clients and workers have reported to the
+ * leader. */
 static void find_trouble(struct why *y)
 {
     struct cluster_view v cleanup(cluster_view_fini) = {0};
@@ -424,7 +429,8 @@ static bool is_sample(const struct why *y)
     return y->entries > ENTRIES_MAX;
 }
 
-/* Writes the verdict as one sentence. A sample can show that a directory is slow, but not that it is fast. */
+/* Writes the verdict as one sentence. If only a directory's first files were examined, they can show that it is slow,
+ * but not that it is fast. */
 static void explain(const struct why *y, enum way slowest, const struct rec_attachment *m, char *out, size_t size)
 {
     char part[24], all[24];
@@ -555,7 +561,7 @@ static struct out *reads_table(const struct why *y)
     return o;
 }
 
-/* ---- where it comes from ------------------------------------------------------------------------------------------------------ */
+/* ---- the file's attachment and object ---------------------------------------------------------------------------- */
 
 /* Finds the attachment with this id, or with id 0 the innermost one that contains the path. */
 static bool find_attachment(const struct msg_attachment_list_response *list, uint32_t id, const char *path,
@@ -736,7 +742,7 @@ static int examine_path(struct why *y, const char *path)
     r = cluster_map_get(y->cv, &y->map);
     if (r < 0)
         return cli_fail(y->cli, r, NULL, "get the list of workers");
-    if (attr.flags & CURVINE_READ_ONLY) /* only administrators get the list */
+    if (attr.flags & CURVINE_READ_ONLY) /* only administrators may list lost files, so ignore a failure */
         (void)cli_record_list(y->cv, RECORD_LOST, &y->lost_body, &y->lost);
     y->blocks = S_ISDIR(attr.mode) ? NULL : blocks_table();
     y->sums = calloc(y->map.count + 1, sizeof(*y->sums));

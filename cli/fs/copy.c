@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The life of a copied file: it waits in the pool's queue, a thread opens it, the other threads share its parts before they begin
- * another file, and the last thread that leaves it finishes it.
- */
+/* Copies files on a thread pool, for cv fs put, get and cp (copy.h). A file waits in the pool's queue until a thread
+ * opens it. The other threads help to copy its parts before they begin another file. The last thread that leaves the
+ * file finishes it. */
 #include "cli/fs/copy.h"
 
 #include <errno.h>
@@ -36,7 +35,7 @@ struct file {
     struct side from, to;
     uint64_t size, mtime_ns;
     uint32_t mode;
-    bool opened; /* set before other threads get the file */
+    bool opened; /* set before other threads begin to work on the file */
     /* Any thread may use the fields below. */
     _Atomic uint64_t next;    /* the next part to take */
     _Atomic unsigned users;   /* threads that work on the file, or will */
@@ -140,7 +139,8 @@ static int rename_target(struct copier *c, const struct file *f)
     int r = run_request(c, &q);
     if (r < 0 || q.attr.atime_ns == f->mtime_ns)
         return r;
-    /* A master of version 0.1 takes no atime with a commit. The copy is complete also if this fails. */
+    /* Set the atime separately, since a master of version 0.1 ignores the one in a commit. If this fails, the copy
+     * still counts as complete. */
     q = (struct curvine_request){
         .op = CURVINE_SETATTR, .inode = q.attr.inode, .valid = CURVINE_SET_ATIME, .atime_ns = f->mtime_ns};
     (void)run_request(c, &q);
@@ -216,7 +216,8 @@ static void count(struct copier *c, struct file *f, uint64_t bytes)
     progress_add(c->progress, 0, bytes);
 }
 
-/* Returns the end of a local source's hole at offset, at most limit. Where there is data, that is offset itself. */
+/* Skips a hole in a local source: returns the next offset with data, but at most `limit`. If there is data at `offset`,
+ * returns `offset`. */
 static uint64_t skip_hole(const struct side *s, uint64_t offset, uint64_t limit)
 {
     if (s->file)

@@ -12,7 +12,8 @@
 #include "cli/progress/progress.h"
 #include "client/curvine.h"
 
-/* Copies into the namespace use more threads. Each file waits for the journal, and many can share one sync. */
+/* The default numbers of threads. Copies into the namespace use more, because each file waits for a sync of the
+ * journal, and many files can share one sync. */
 #define COPY_THREADS_IN  32
 #define COPY_THREADS_OUT 8
 #define COPY_PART        (16u << 20) /* the part of a large file that one thread copies */

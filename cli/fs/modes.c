@@ -141,7 +141,8 @@ int owner_parse(const char *s, uint32_t *ret_uid, uint32_t *ret_gid, char *why, 
     return 0;
 }
 
-/* A cache of names, because a listing needs the same few and each lookup reads files or queries a server. */
+/* One entry of the cache of user and group names. A listing needs the same few names many times, and each lookup reads
+ * files or queries a server. */
 struct known_name {
     uint32_t id;
     char name[60]; /* "": not looked up */

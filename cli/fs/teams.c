@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fs du --teams shows the space and the traffic of each directory that has a key (teams.h). */
+/* cv fs du --teams shows the space and the traffic of each directory to which an access key is restricted (teams.h). */
 #include "cli/fs/teams.h"
 
 #include <errno.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fs du --teams. A team is a directory that is the subtree of a key. */
+/* cv fs du --teams shows the space and the traffic of each team. A team is a directory to which an access key is
+ * restricted. */
 #pragma once
 
 #include "cli/rpc/connect.h"

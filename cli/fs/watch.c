@@ -14,7 +14,7 @@ struct watched {
     struct watched *parent;
     struct list children, of_parent;
     struct curvine_attr attr;
-    bool listed; /* the listing that is under way has found this name */
+    bool listed; /* the current listing has found this name */
     uint32_t name_bytes;
     char name[];
 };
@@ -99,7 +99,7 @@ static int update(struct watch *w, struct watched *e, const struct curvine_attr 
     return changed ? report(w, WATCH_ATTRIBUTES, e) : 0;
 }
 
-/* Records that the name now leads to this inode. */
+/* Records that the name now leads to this inode, and reports the resulting event. */
 static int take_name(struct watch *w, struct watched *parent, struct text name, const struct curvine_attr *attr,
                      struct watched **ret)
 {
@@ -113,8 +113,7 @@ static int take_name(struct watch *w, struct watched *parent, struct text name, 
 
 /* ---- querying the master ---- */
 
-/* Ignores the errors of a name that is gone. A name that vanishes or becomes unreadable during a check gets a
- * separate event. */
+/* Turns the errors of a name that has vanished or become unreadable into 0. A separate event reports that change. */
 static int unless_gone(int r)
 {
     return r == -ESTALE || r == -ENOENT || r == -EACCES ? 0 : r;

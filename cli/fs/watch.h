@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Keeps a copy of a tree's names, to report how the tree changes. The caller names what may have changed. The watch
- * then queries the master, and reports the difference. So it reports only committed changes, and a check of the whole
- * tree makes up for missed ones.
- */
+/* Detects the changes in a tree for cv fs watch, by keeping a copy of its names. The caller says which name or inode
+ * may have changed. The watch then queries the master, and reports the difference from its copy. So it reports only
+ * committed changes, and a check of the whole tree finds any that were missed. */
 #pragma once
 
 #include "base/link_table.h"
