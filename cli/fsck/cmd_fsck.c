@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv fsck checks the cluster. With --repair it repairs and checks again, since one repair may expose further damage.
+ * cv fsck checks the cluster's metadata and data for damage. With --repair it repairs and checks again, since one
+ * repair may expose further damage.
  *
  * A pass lists up to 100,000 findings. It counts an inode's links only after the master has flushed that inode. In a
  * directory with more than 4,096 entries in the master's memory, it misses an entry that the database lacks. It

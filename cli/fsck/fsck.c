@@ -71,8 +71,9 @@ static int compare_findings(const void *first, const void *second)
     return 0;
 }
 
-/* Detects a duplicate: the scan of a table finds damage again that the walk has found by name. */
-static bool repeats(const struct fsck_finding *f, const struct fsck_finding *before)
+/* Returns whether f duplicates the preceding finding. The scan of a whole table finds, without a name, the same damage
+ * that the walk of the tree has found with one. */
+static bool is_duplicate(const struct fsck_finding *f, const struct fsck_finding *before)
 {
     bool nameless_or_unchecked = !f->row.name.n || !f->row.damage;
     return compare_findings(f, before) == 0 ||
@@ -86,7 +87,7 @@ void fsck_findings_sort(struct fsck_findings *f)
     if (f->count)
         qsort(f->list, f->count, sizeof(*f->list), compare_findings);
     for (size_t i = 0; i < f->count; i++)
-        if (distinct && repeats(&f->list[i], &f->list[distinct - 1]))
+        if (distinct && is_duplicate(&f->list[i], &f->list[distinct - 1]))
             finding_fini(&f->list[i]);
         else
             f->list[distinct++] = f->list[i];
@@ -106,7 +107,8 @@ void fsck_found(struct fsck *k, struct fsck_finding f, const char *format, ...)
     }
     const bool saved =
         f.row.inode.flags & FSCK_SAVED && f.block.epoch && fsck_kinds[f.row.damage].severity >= FSCK_LOST;
-    /* A corrupt block stays a finding, since only its repair keeps readers from it. */
+    /* If the bucket has the whole file, do not report its block as lost. A corrupt block still counts as damage, since
+     * only its repair keeps readers from it. */
     if (saved && f.row.damage != DAMAGE_DATA_CORRUPT) {
         f.row.damage = DAMAGE_NONE;
         snprintf(f.detail, sizeof(f.detail), "no worker gives it, but its bucket has all of it; do not delete it");

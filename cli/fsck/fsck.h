@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * cv fsck checks a cluster while it serves. The leader and the workers check their data, a page or a block at a time.
- * cv drives them, and does the counts that no single page shows. Such a finding holds only if the inode had the same
- * stamp before and after, and is repaired only if it still has that stamp. Memory: see id_counts.h.
+ * cv drives them, and itself checks the counts that span pages, such as link counts. An inode's "stamp" is a value
+ * that changes with its names, entries or content. A wrong count is reported only if the stamp was the same before and
+ * after counting, and is repaired only if the inode still has that stamp. id_counts.h describes the memory use.
  *
  *      cmd_fsck.c      options, and passes until nothing is left to repair
  *      fsck_report.c   the plan and the result          fsck_repair.c   carrying out the plan
@@ -37,7 +38,7 @@ struct fsck_finding {
     const char *path;        /* ":/a/b"; NULL: not known */
     uint64_t worker;         /* the worker that has the damage; 0: it is in the metadata */
     struct rec_block block;
-    char detail[128 + ERROR_TEXT_SIZE]; /* the longest has a worker's address, and its error */
+    char detail[128 + ERROR_TEXT_SIZE]; /* sized for a worker's address and its error */
     int result;                         /* the result of the finding's repair */
 };
 
@@ -59,13 +60,13 @@ struct fsck {
 
     struct fsck_pass {
         uint64_t top; /* the inode of path */
-        bool whole;   /* the check began at the root */
+        bool whole;   /* the check began at the root, so it covers the whole namespace */
         struct cluster_map map;
-        _Atomic int *worker_errors; /* why each worker was given up, in the map's order */
+        _Atomic int *worker_errors; /* for each worker of the map, why it is no longer queried; 0: it still is */
         struct progress progress;
         struct thread_pool pool;
         struct id_counts seen; /* how often the walk has met each inode */
-        struct buf suspects;   /* uint64_t: inodes whose names have to be counted exactly */
+        struct buf suspects;   /* uint64_t: inodes whose link count may be wrong, to be recounted */
         struct buf listed;     /* the lost files that the cluster knew of when the pass began */
         uint64_t directories, files;
         _Atomic uint64_t checked_bytes, compared_bytes;
@@ -82,7 +83,7 @@ struct fsck {
 
 /* Stores a copy of a finding. The format gives its detail. */
 void fsck_found(struct fsck *k, struct fsck_finding f, const char *format, ...) __attribute__((format(printf, 3, 4)));
-/* Stores the damage that a row itself shows, if any. */
+/* Stores a finding for the damage that the leader has marked in the row, if any. */
 void fsck_found_row(struct fsck *k, const struct rec_fsck_row *row, const char *path);
 
 int fsck_findings_add(struct fsck_findings *to, struct fsck_finding f); /* adds a copy of f. Errors: -ENOMEM */
@@ -105,17 +106,18 @@ char *fsck_join(const char *directory, struct text name);
 int fsck_walk(struct fsck *k);
 int fsck_links(struct fsck *k);
 int fsck_leftover_blocks(struct fsck *k);
-/* Finds the paths of findings that came from tables. */
+/* Finds the paths of the findings that the scans of whole tables have made, which know only inodes. */
 int fsck_name_findings(struct fsck *k);
 
 /* ---- fsck_data.c ---- */
 
-/* Queues the blocks of the files among these names for the thread pool. */
+/* Queues a check of the blocks of each file in `rows` on the thread pool. */
 int fsck_data_check(struct fsck *k, const char *directory, const struct wire_list *rows);
 int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_response *ret);
 int fsck_held(struct fsck *k, uint64_t worker, uint64_t first, struct buf *body, struct text *ret);
 
-/* ---- fsck_lost.c: before a pass, for each file whose data it checks, and after it. Errors: of cli/rpc/records.h ---- */
+/* ---- fsck_lost.c: updates the list of lost files. Call these before a pass, for each file whose data the pass checks,
+ * and after the pass. Errors: those of cli/rpc/records.h ---- */
 
 int fsck_lost_read(struct fsck *k);
 void fsck_lost_meet(struct fsck *k, uint64_t inode);

@@ -17,13 +17,13 @@
 #include "client/tree/tree_walk.h"
 #include "wire/data_flags.h"
 
-#define BLOCK_MS    120000 /* the timeout for checking 64 MiB on a busy disk and against a bucket */
+#define BLOCK_MS    120000 /* enough to check 64 MiB on a busy disk, and to compare it with a bucket */
 #define LIST_MS     15000
 #define CHUNK_BYTES (1ull << 20)
 
 #define REPLICAS_SEEN 8u
 
-/* One block at one worker, or at all its replicas. */
+/* The check of one block, at one worker or at all its replicas. */
 struct task {
     struct fsck *k;
     struct fsck_finding at;
@@ -52,8 +52,9 @@ static void give_up_worker(struct fsck *k, unsigned w, int error)
                    worker->awaited ? "it has not registered with the leader" : cv_error_text(error));
 }
 
-/* Returns whether worker w can be queried. A new leader lists every stored worker as up. After a restore, one that
- * has not registered may respond, but serve the old cluster. */
+/* Returns whether worker w can be queried. The worker must have registered with the leader, because a new leader lists
+ * every stored worker as up. After a restore, a worker that has not registered may respond, but still serve the old
+ * cluster. */
 static bool can_query(struct fsck *k, unsigned w)
 {
     const struct rec_worker *worker = &k->pass.map.workers[w];
@@ -85,8 +86,8 @@ static bool has_changed(struct fsck *k, const struct rec_fsck_inode *i)
     return r < 0 || now.inode.stamp != i->stamp;
 }
 
-/* Returns whether the block still names the same bytes at this worker. The stamp cannot show that, because each attempt
- * to repair a lost block changes it. */
+/* Returns whether the file's layout still has the same data for this block at this worker. The inode's change counter
+ * (`stamp`) cannot show that, because each attempt to repair a lost block changes it. */
 static bool is_same_block(const struct task *t)
 {
     const struct rec_block *b = &t->at.block;
@@ -116,7 +117,8 @@ static void found_damage(struct task *t, const struct msg_block_inspect_response
                TEXT_ARG(address));
 }
 
-/* Checks a worker that the pass does not know, which may also have joined since the pass began. */
+/* Returns whether the task's worker has left the cluster. The pass's map lacks the worker, but it may have joined since
+ * the pass began, so this fetches a new map. */
 static bool has_left(const struct task *t)
 {
     struct cluster_map now cleanup(cluster_map_fini) = {0};
@@ -135,8 +137,8 @@ static void found_no_worker(struct task *t)
                    gone ? "has left the cluster" : "is new");
 }
 
-/* Has the worker check the task's block. Errors: -CV_UNREACHABLE if the worker is given up. Other errors are also
- * added to the findings. */
+/* Has the worker check the task's block. Errors: -CV_UNREACHABLE if the pass no longer queries this worker. Other
+ * errors are also added to the findings. */
 static int inspect(struct task *t, struct msg_block_inspect_response *a)
 {
     struct fsck *k = t->k;
@@ -191,8 +193,8 @@ static bool has_written(struct task *t, uint64_t worker, struct rec_block_state 
            (ret->flags & (BLOCK_DIRTY | BLOCK_LOST)) == BLOCK_DIRTY && ret->length;
 }
 
-/* Offers a stale replica when no current one has any of the block. The one that became stale last has missed the
- * least. */
+/* Reports a stale replica that --accept-stale could restore, for a block of which no current replica has any data. It
+ * prefers the replica that became stale last, which has missed the fewest writes. */
 static void offer_stale(struct task *t)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -215,8 +217,8 @@ static void offer_stale(struct task *t)
     }
 }
 
-/* Returns whether a replica has none of the block. r and a are the results of inspect(). A worker that is up has its
- * data, even if it does not respond to us. */
+/* Returns whether a replica has none of the block. r and a are the results of inspect(). A worker that the leader lists
+ * as up is assumed to have its data, even if it does not respond to us. */
 static bool gives_nothing(const struct task *t, int r, const struct msg_block_inspect_response *a)
 {
     if (r == -CV_UNREACHABLE)
@@ -224,8 +226,8 @@ static bool gives_nothing(const struct task *t, int r, const struct msg_block_in
     return a->damage == DAMAGE_DATA_MISSING && a->chunks == bits_touched(0, t->at.block.valid_length, CHUNK_BYTES);
 }
 
-/* Checks a block at all its replicas. Data is lost only where every replica reports damage. A worker that has left
- * the cluster is left to the repair. */
+/* Checks a block at all its replicas. Data is lost only where every replica reports damage. A replica on a worker that
+ * has left the cluster is skipped, because the cluster's own repair replaces it. */
 static void inspect_replicas(struct task *t)
 {
     struct msg_block_inspect_response responses[REPLICAS_SEEN] = {0};
@@ -296,8 +298,8 @@ static int push(const struct file *f, const struct block_place *b, unsigned w, u
     return fsck_stopped(f->k);
 }
 
-/* Returns whether worker w may have this block. A worker may have few blocks of a huge object. If it returns no
- * list, the inspection reports why. */
+/* Returns whether worker w may have this block. A worker may have only a few blocks of a huge object, so its list of
+ * blocks is consulted. If that query fails, the result is true, and the block's check reports the error. */
 static bool may_hold(struct file *f, unsigned w, const struct rec_block *b)
 {
     struct rec_block_state state;
@@ -322,8 +324,8 @@ static bool may_be_cached(const struct fsck *k, const struct rec_fsck_row *row)
     return k->inspect && row->inode.flags & FSCK_FETCHED;
 }
 
-/* Finds the workers that have blocks of these inodes, with one request to each, in parallel. holders[i * workers +
- * w]: worker w has something of the i-th of inodes. */
+/* Finds the workers that have blocks of these inodes, with one request to each worker, in parallel. Sets holders[i *
+ * workers + w] if worker w has a part of the i-th inode. */
 static int find_holders(struct fsck *k, const struct buf *inodes, bool *holders)
 {
     const struct cluster_map *map = &k->pass.map;

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv fsck: checks the link counts, and other damage that only whole tables show. An inode is a suspect when the walk
- * met it more or less often than its link count says. That proves nothing, since names move during a walk. So cv reads
- * the stamps of all suspects, counts their names in the table of names, and reads the stamps again. Each link, unlink
- * and rename changes the stamp, so the count is exact where the stamp is unchanged.
- */
+/* cv fsck: checks the link counts, and other damage that only whole tables show. An inode is a suspect when the walk of
+ * the tree met it more or less often than its link count says. That proves  * nothing, since names move during a walk.
+ * So cv reads each suspect's `stamp`, a value that every link, unlink and  * rename changes. It then counts the
+ * suspects' names in the table of names, and reads the stamps again. The count is  * exact where the stamp is
+ * unchanged. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/stat.h>
@@ -14,9 +13,9 @@
 struct suspect {
     struct rec_fsck_inode inode;
     uint32_t names;
-    uint64_t parent; /* the directory of one of the inode's names; of several, one that its '..' disagrees with */
+    uint64_t parent; /* a directory with a name of the inode, preferably one that the inode's '..' disagrees with */
     char *name;
-    size_t climb; /* the last search for a loop that has passed this inode; 0: none */
+    size_t climb; /* the last search of find_loop() that has passed this inode; 0: none */
 };
 
 struct suspects {
@@ -42,7 +41,7 @@ static struct suspect *find(const struct suspects *s, uint64_t inode)
     return bsearch(&inode, s->list, s->count, sizeof(*s->list), compare_suspect);
 }
 
-static uint32_t names_due(const struct rec_fsck_inode *i)
+static uint32_t expected_names(const struct rec_fsck_inode *i)
 {
     return i->inode == FSCK_ROOT || i->flags & FSCK_DELETED ? 0 : S_ISDIR(i->mode) ? 1 : max(i->nlink, 1u);
 }
@@ -58,7 +57,7 @@ static int take_inodes(struct fsck *k, const struct msg_fsck_scan_response *page
 {
     int r = take_damage(k, page, NULL);
     rec_for_each (fsck_row, row, &page->rows)
-        if (r == 0 && row.inode.mode && id_counts_get(&k->pass.seen, row.inode.inode) != names_due(&row.inode))
+        if (r == 0 && row.inode.mode && id_counts_get(&k->pass.seen, row.inode.inode) != expected_names(&row.inode))
             r = buf_append(&k->pass.suspects, &row.inode.inode, sizeof(row.inode.inode));
     return r;
 }
@@ -117,12 +116,14 @@ static enum fsck_damage damage_of(const struct suspect *s)
 {
     const struct rec_fsck_inode *i = &s->inode;
     if (!s->names)
-        return names_due(i) ? DAMAGE_INODE_NAMELESS : DAMAGE_NONE;
+        return expected_names(i) ? DAMAGE_INODE_NAMELESS : DAMAGE_NONE;
     if (i->flags & FSCK_DELETED || (!S_ISDIR(i->mode) && s->names != i->nlink))
         return DAMAGE_LINK_COUNT;
     if (!S_ISDIR(i->mode))
         return DAMAGE_NONE;
-    return s->names > names_due(i) ? DAMAGE_NAME_EXTRA : s->parent != i->parent ? DAMAGE_PARENT_WRONG : DAMAGE_NONE;
+    return s->names > expected_names(i) ? DAMAGE_NAME_EXTRA
+           : s->parent != i->parent     ? DAMAGE_PARENT_WRONG
+                                        : DAMAGE_NONE;
 }
 
 static int check_suspect(struct fsck *k, const struct suspect *s)
@@ -142,8 +143,8 @@ static int check_suspect(struct fsck *k, const struct suspect *s)
     return 0;
 }
 
-/* Finds directories that contain each other. Each has one name, and the walk reaches none of them. Once one of the
- * names is deleted, they are found as nameless. */
+/* Finds a cycle of directories that contain each other. Each of them has one name, but none can be reached from the
+ * root. The repair deletes one of the names, and the next pass then finds a directory without a name. */
 static int find_loop(struct fsck *k, const struct suspects *all, size_t from)
 {
     struct suspect *s = &all->list[from];

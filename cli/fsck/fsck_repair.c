@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fsck --repair: each repair is one request that is carried out whole or not at all, so Ctrl-C leaves none half done. */
+/* Carries out the repairs of cv fsck --repair. Each repair is one atomic request, so Ctrl-C leaves none half done. */
 #include <errno.h>
 
 #include "base/bytes.h"
@@ -12,9 +12,10 @@
 #define DROPS_MS 10000 /* workers learn of deleted files with their next heartbeat */
 #define POLL_MS  100
 
-/* Returns whether a lost file is kept. Below an attachment the bucket may have an intact older version, so the user
- * must decide. */
-static bool stays(const struct fsck *k, const struct fsck_finding *f)
+/* Returns whether --repair leaves this finding alone. A stale replica needs --accept-stale, and a lost file needs
+ * --delete-lost. A lost file that has an object in a bucket is never deleted: that may be an intact older version, so
+ * the user must decide. */
+static bool is_left_alone(const struct fsck *k, const struct fsck_finding *f)
 {
     if (f->row.damage == DAMAGE_REPLICA_STALE)
         return !k->accept_stale;
@@ -23,9 +24,10 @@ static bool stays(const struct fsck *k, const struct fsck_finding *f)
 
 const char *fsck_plan_of(const struct fsck *k, const struct fsck_finding *f)
 {
-    if (!stays(k, f))
+    if (!is_left_alone(k, f))
         return fsck_kinds[f->row.damage].repair;
-    /* A worker trusts a chunk that it has verified once. */
+    /* A corrupt file that is kept still gets a repair that makes its reads fail. Otherwise a worker would go on serving
+     * a chunk that it has verified once. */
     return f->row.damage == DAMAGE_DATA_CORRUPT && !k->rounds ? "make reads of that part fail" : NULL;
 }
 
@@ -37,12 +39,12 @@ static int repair_one(struct fsck *k, const struct fsck_finding *f)
     const struct msg_replica_accept accept = {request.head, f->block.inode, f->block.index, f->block.epoch, f->worker};
     if (f->row.damage == DAMAGE_REPLICA_STALE)
         return client_query(k->cv, MSG_replica_accept, msg_replica_accept_desc(), &accept, 0, &body);
-    if (f->block.inode && (fsck_kinds[f->row.damage].severity != FSCK_LOST || stays(k, f)))
+    if (f->block.inode && (fsck_kinds[f->row.damage].severity != FSCK_LOST || is_left_alone(k, f)))
         return fsck_inspect(k, f, k->inspect | INSPECT_REPAIR, &inspected);
     return client_query(k->cv, MSG_fsck_repair, msg_fsck_repair_desc(), &request, 0, &body);
 }
 
-/* Waits until the worker has deleted the blocks, which the next pass would otherwise find again. */
+/* Waits until the worker has deleted the blocks of a removed file. Otherwise the next pass would report them again. */
 static void wait_for_drop(struct fsck *k, const struct fsck_finding *f, uint64_t deadline_ns)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -72,7 +74,7 @@ int fsck_repair(struct fsck *k)
         f->result = repair_one(k, f);
         if (f->result == -CV_DEADLINE)
             return f->result;
-        if (f->result == 0 && !stays(k, f) && fsck_findings_add(&k->repaired, *f) < 0)
+        if (f->result == 0 && !is_left_alone(k, f) && fsck_findings_add(&k->repaired, *f) < 0)
             return -ENOMEM;
     }
     k->rounds++;

@@ -58,7 +58,7 @@ static void warn_of_copies(struct fsck *k)
                         "  try first: cv raft transfer, then check again; if that is clean, replace the old leader\n");
 }
 
-/* Reads the user's confirmation. Ctrl-C only sets a flag, so a plain read would keep waiting. */
+/* Reads the user's confirmation. It polls stdin, because Ctrl-C only sets a flag and would not end a plain read. */
 static bool read_yes(void)
 {
     char response[16];

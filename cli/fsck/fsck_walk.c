@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv fsck: walks the tree, directory by directory. It enters only directories whose '..' agrees with their name, so it
- * cannot loop. */
+/* cv fsck: walks the tree, directory by directory. It enters a directory only if its '..' is the directory that names
+ * it, so the walk cannot loop. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/stat.h>
@@ -160,9 +160,10 @@ int fsck_walk(struct fsck *k)
                              : check_one_file(k, top.inode);
 }
 
-/* ---- paths for the tables' findings: a second walk, so that the first need not keep all paths -------------------- */
+/* ---- a second walk finds the paths of findings that have none, so that the first need not keep all paths --------- */
 
-/* Returns the directory of the finding's name, or the last directory of a nameless inode. */
+/* Returns the directory whose path the finding needs: the one with its name, or the last parent of an inode without a
+ * name. 0: none. */
 static uint64_t inode_to_name(const struct fsck_finding *f)
 {
     return f->row.name.n ? f->row.parent : f->row.damage == DAMAGE_INODE_NAMELESS ? f->row.inode.parent : 0;
