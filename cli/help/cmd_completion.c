@@ -70,10 +70,10 @@ static int second_words(const struct cli_command *family, struct buf *out)
     return 0;
 }
 
-/* ---- bash and zsh: the first two words that are no options decide what is offered ---- */
+/* ---- bash and zsh: the completions depend on the first two words that are not options ---- */
 
-/* Writes the cases of a family: each of its two-word commands, and then its first word alone, which may be a command
- * too. */
+/* Writes the branches of a shell `case` for the commands that share a first word. Each two-word command gets one. The
+ * last branch is for the first word alone, which may be a command too. */
 static int case_family(const struct cli_command *family, struct buf *out)
 {
     const struct cli_command *alone = first_word_alone(family);
@@ -93,8 +93,8 @@ static int case_family(const struct cli_command *family, struct buf *out)
     return r < 0 ? r : buf_printf(out, "' ;;\n");
 }
 
-/* Writes the lines for both shells. They turn `before`, the words between cv and the current one, into `offers`. bash
- * treats '=' and ':' as words. */
+/* Writes the shell code that bash and zsh share. That code computes the completions, `offers`, from `before`, the words
+ * between cv and the cursor's word. bash passes '=' and ':' as separate words. */
 static int find_offers(struct buf *out)
 {
     int r = buf_printf(out, "    local word value= first= second= offers='");
@@ -176,7 +176,7 @@ static int zsh(struct buf *out)
     return script(head, tail, out);
 }
 
-/* ---- fish: a rule for each word, which holds after the same two words ---- */
+/* ---- fish: one rule for each completion, which also depends on the first two words ---- */
 
 static int fish_word(const struct cli_command *c, struct buf *out)
 {

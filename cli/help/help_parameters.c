@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv help parameters: the table of the attachments' parameters. */
+/* cv help parameters prints the parameters that attachments accept, for one kind of store or for all. */
 #include <string.h>
 
 #include "cli/cli.h"
