@@ -138,8 +138,7 @@ static bool names_point(pid_t pid, const char *argument, const char *point)
     return realpath(path, parent) && strlen(parent) == before && memcmp(parent, point, before) == 0;
 }
 
-/* Returns whether the process has another mount at this path than we do. A container may have a different mount at
- * the same path. */
+/* Returns whether the process sees a different Curvine mount at this path than we do, as it may in a container. */
 static bool has_another_mount(pid_t pid, const char *point)
 {
     char mountinfo[64];
@@ -172,7 +171,7 @@ static int is_server(pid_t pid, const char *const *argv, void *arg)
         snprintf(s->path, s->size, "%s", path);
     if (s->config)
         snprintf(s->config, s->size, "%s", config);
-    return true; /* keep searching: an older server may serve only another mount namespace */
+    return true; /* keep searching for a newer cv-fuse: an older one may serve only another mount namespace */
 }
 
 pid_t mounts_server(const char *point, char *path, char *config, size_t size)
@@ -195,8 +194,8 @@ const char *mounts_helper_said(void)
     return helper_said;
 }
 
-/* Reads fd to its end, and keeps the first line. */
-static void read_said(int fd)
+/* Reads fusermount3's output from fd to its end, and keeps the first line in helper_said. */
+static void read_helper_message(int fd)
 {
     char rest[256];
     size_t n = 0;
@@ -209,7 +208,7 @@ static void read_said(int fd)
     helper_said[strcspn(helper_said, "\n")] = '\0';
 }
 
-static bool said_end(const char *said, const char *end)
+static bool message_ends_with(const char *said, const char *end)
 {
     size_t n = strlen(said), m = strlen(end);
     return n >= m && strcmp(said + n - m, end) == 0;
@@ -218,10 +217,11 @@ static bool said_end(const char *said, const char *end)
 int mounts_helper_error(const char *said)
 {
     /* The messages of fusermount3, and of umount, which it calls where /etc/mtab is a file. */
-    return said_end(said, ": Device or resource busy") || said_end(said, ": target is busy.") ? -EBUSY : -EIO;
+    return message_ends_with(said, ": Device or resource busy") || message_ends_with(said, ": target is busy.") ? -EBUSY
+                                                                                                                : -EIO;
 }
 
-/* Runs libfuse's helper, which users other than root need. */
+/* Unmounts by running fusermount3, which is how users other than root must do it. */
 static int run_fusermount(const char *point, bool lazy)
 {
     int said[2];
@@ -237,7 +237,7 @@ static int run_fusermount(const char *point, bool lazy)
     }
     int status, r = pid < 0 ? -errno : 0;
     close(said[1]);
-    read_said(said[0]);
+    read_helper_message(said[0]);
     close(said[0]);
     if (r == 0 && waitpid(pid, &status, 0) < 0)
         r = -errno;
@@ -298,8 +298,8 @@ static bool has_mapping(int proc_fd, const char *point)
     return found;
 }
 
-/* Returns how a process holds the mount, in words, or NULL. */
-static const char *holds(int proc_fd, const char *point)
+/* Returns how a process keeps the mount busy, such as "an open file", or NULL if it does not. */
+static const char *why_busy(int proc_fd, const char *point)
 {
     const char *why = NULL;
     if (link_is_below(proc_fd, "cwd", point))
@@ -328,7 +328,7 @@ unsigned mounts_holders(const char *point, struct buf *ret)
         if (!isdigit((unsigned char)e->d_name[0]))
             continue;
         int fd cleanup(closep) = openat(dirfd(d), e->d_name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        const char *why = fd < 0 ? NULL : holds(fd, point);
+        const char *why = fd < 0 ? NULL : why_busy(fd, point);
         if (!why)
             continue;
         char name[64] = "?";
@@ -384,7 +384,7 @@ int mounts_absolute(const char *path, char *out, size_t size)
         return -ENAMETOOLONG;
     while (n > 1 && whole[n - 1] == '/')
         whole[--n] = '\0';
-    /* If the path is literally a mount point, it is not accessed at all. */
+    /* A path that is a mount point as written is returned without accessing it, since the mount may hang. */
     if (mounts_find(whole, &m) == 0)
         return snprintf(out, size, "%s", whole) < (int)size ? 0 : -ENAMETOOLONG;
     char *slash = strrchr(whole, '/');

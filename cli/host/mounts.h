@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The mounts of Curvine on this host, from the kernel's list (/proc/self/mountinfo) and the command lines of running
- * cv-fuse programs; nothing is stored. Nothing here touches a mounted file system, since one that hangs must not block
- * the command that removes it.
- */
+/* Lists and unmounts the Curvine mounts of this host, and finds the processes that serve or use them. The facts come
+ * from /proc/self/mountinfo and the command lines of running cv-fuse programs; nothing is stored. Nothing here touches
+ * a mounted file system, since one that hangs must not block the command that removes it. */
 #pragma once
 
 #include <stdbool.h>
@@ -38,7 +36,7 @@ pid_t mounts_server(const char *point, char *path, char *config, size_t size);
 int mounts_unmount(const char *point, bool lazy);
 const char *mounts_helper_said(void);
 
-/* Maps the helper's message to -EBUSY or -EIO. The path in the message has no effect. */
+/* Maps an error message of fusermount3 to -EBUSY or -EIO. Words within the message's path do not affect the result. */
 int mounts_helper_error(const char *said);
 
 /* Fails all waiting and future requests of a mount whose server hangs. Errors: -EPERM; errno. */

@@ -159,8 +159,8 @@ int process_start(const char *const *argv, const char *log, bool new_session, ui
     return r == 1 ? 0 : r ? r : -CV_DEADLINE;
 }
 
-/* Polls /proc until the process has ended. This is the fallback where a filter refuses pidfd_open(). A zombie has no
- * link "exe". */
+/* Polls /proc/PID/exe until the process has ended. That link is gone even for a zombie. This is the fallback where a
+ * seccomp filter refuses pidfd_open(). */
 static int poll_for_end(pid_t pid, uint64_t deadline_ns)
 {
     char path[64], program[1];
@@ -205,7 +205,7 @@ static uint64_t stat_field(pid_t pid, int number)
     int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof(text) - 1);
     text[max(n, (ssize_t)0)] = '\0';
-    const char *p = strrchr(text, ')'); /* start after the name, field 2 of 52, which may have blanks */
+    const char *p = strrchr(text, ')'); /* skip the name (field 2 of 52), which may contain blanks */
     for (int field = 2; p && field < number; field++)
         p = strchr(p + 1, ' ');
     return p && sscanf(p, "%llu", &value) == 1 ? value : 0;
@@ -229,8 +229,8 @@ static int each_of (pid_t pid, int (*each)(pid_t, const char *const *, void *), 
     return !argv || each(pid, argv, arg);
 }
 
-/* The kernel clears PF_FORKNOEXEC only after it has replaced the arguments. So we read the arguments again, after
- * the flag. */
+/* Reads the arguments after the flag PF_FORKNOEXEC, even if the caller has read them before. The kernel clears that
+ * flag only after exec has replaced the arguments. */
 bool process_has_executed(pid_t pid, const char *argv0)
 {
     const uint64_t forked_without_exec = 0x40; /* PF_FORKNOEXEC */

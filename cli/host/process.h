@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs other programs of the project, to their end or in the background. */
+/* Runs other programs for cv, to completion or in the background, and stops and inspects processes. */
 #pragma once
 
 #include <stdbool.h>
