@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv jobs lists, shows and changes the records of jobs. Their drivers notice a change within a second. */
+/* cv jobs lists, shows and changes the records of jobs. The process that runs a job, its driver, notices a change
+ * within a second. */
 #include "base/error.h"
 #include "cli/fs/modes.h"
 #include "cli/jobs/job_follow.h"
@@ -143,7 +144,7 @@ static int show(struct cli *cli, struct curvine *cv, struct job_record *record)
     return status;
 }
 
-/* ---- changing: each returns -EALREADY in a state where it makes no sense ----------------------------------------- */
+/* ---- changes of a job: each returns -EALREADY if the job's state does not allow it ------------------------------- */
 
 static bool is_open(const struct rec_job *job)
 {

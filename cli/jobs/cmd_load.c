@@ -12,7 +12,7 @@
 #include "cli/rpc/connect.h"
 #include "cli/rpc/volumes.h"
 
-/* Warns of names that a bucket has and the namespace cannot show. */
+/* Warns of objects below the job's paths whose names the namespace cannot represent. */
 static void say_left_out(struct job_order *o, struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -24,8 +24,8 @@ static void say_left_out(struct job_order *o, struct curvine *cv)
         left_out_say(o->cli, &list.attachments, path);
 }
 
-/* Checks the arguments of a detached job. Nobody waits for a detached job, so a mistyped argument must be refused
- * before it starts. */
+/* Checks that the paths of a background job exist, and that a directory has -r. Nobody waits for such a job, so a
+ * mistyped argument must be refused before it starts. */
 static int check_arguments(struct job_order *o, struct curvine *cv)
 {
     char path[JOB_PATH_SIZE] = "";

@@ -14,7 +14,7 @@
 struct check {
     struct frozen_search search;
     struct job_order *order;
-    struct buf listed; /* const char *: the order's paths, sorted */
+    struct buf listed; /* const char *: the job's paths, sorted */
     char example[JOB_PATH_SIZE];
 };
 
@@ -23,7 +23,7 @@ static int compare_paths(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* Returns whether the file is one of the order's paths, or below one. */
+/* Returns whether the file is one of the job's paths, or below one. */
 static bool is_listed(const struct check *c, const char *file)
 {
     char path[JOB_PATH_SIZE], *key = path;
@@ -76,7 +76,8 @@ static void walk(struct curvine *cv, char at[JOB_PATH_SIZE], const char *path, u
     }
 }
 
-/* Normalizes sorted paths to the form that the search uses. A job does not follow a symlink at the end of its path. */
+/* Resolves ".", ".." and symlinks in the sorted paths, so that they match the paths that the search reports. A symlink
+ * at the end of a path is not followed, since a job does not follow it either. */
 static int resolve_paths(struct curvine *cv, char **paths, size_t count)
 {
     char typed[JOB_PATH_SIZE] = "", directory[JOB_PATH_SIZE] = "", path[JOB_PATH_SIZE];
@@ -121,7 +122,7 @@ static int read_paths(struct check *c, char ret_top[JOB_PATH_SIZE])
     const struct client_thread before = client_thread;
     assert(all);
     qsort(all, count, sizeof(*all), compare_paths);
-    client_thread.head_flags |= OP_KNOWN; /* freeing needs no store */
+    client_thread.head_flags |= OP_KNOWN; /* do not list any store: only imported names can be freed */
     const int r = resolve_paths(c->search.cv, all, count);
     client_thread = before;
     if (r < 0)
@@ -131,7 +132,7 @@ static int read_paths(struct check *c, char ret_top[JOB_PATH_SIZE])
     return 0;
 }
 
-/* Returns 1 if the cluster has a frozen set without versions. */
+/* Returns 1 if the cluster has a frozen data set that does not use object versions. */
 static int has_sets(struct curvine *cv)
 {
     struct buf body cleanup(buf_fini) = {0};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Starts a job and shows its progress (job_follow.h). While cv waits for a job without a destination (no
- * JOB_TWO_ENDS), it is that job's driver: the job starts without delay, and works the same in a cluster that keeps
+/* Starts a job and shows its progress (job_follow.h). While cv waits for a job without a destination (no JOB_TWO_ENDS),
+ * cv itself runs the job, as its driver. So the job starts without delay, and works the same in a cluster that stores
  * no jobs. If cv dies or is suspended, a worker takes over. Workers drive all other jobs from the start. */
 #include "cli/jobs/job_follow.h"
 
@@ -61,7 +61,8 @@ int job_change(struct curvine *cv, uint64_t id, int (*change)(struct rec_job *jo
     return r;
 }
 
-/* Only a copy may have something to clean up. The driver of any other job finds out that it has lost the job. */
+/* A copy with a driver or with unfinished uploads first goes to JOB_CANCELLING, because it may have to clean up. Any
+ * other job is cancelled at once, and its driver later finds that it has lost the job. */
 int job_cancel(struct rec_job *job, uint64_t unused)
 {
     if (job_has_ended(job))
@@ -233,7 +234,7 @@ static int poll_job(struct follower *f)
     if (r < 0)
         return r;
     show(f, job);
-    (void)job_record_notes(f->cv, job, f->notes, show_stored_note, f); /* not of another user's job */
+    (void)job_record_notes(f->cv, job, f->notes, show_stored_note, f); /* fails for another user's job */
     return 0;
 }
 

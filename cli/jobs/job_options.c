@@ -6,7 +6,7 @@
 
 int job_limit_parse(struct cli *cli, const char *text, uint64_t *ret)
 {
-    const uint64_t least = 1024; /* a smaller limit means that the user forgot the unit */
+    const uint64_t least = 1024; /* a smaller limit means that the unit was forgotten */
     const size_t n = strcspn(text, "/");
     char *size cleanup(freep) = strndup(text, n);
     *ret = 0;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A job as the command line orders it. Each file of this folder calls those below it:
+ * Builds the description of a job, its "order", from the command line of cv load, cv copy and the like. Each file of
+ * this folder calls those below it:
  *
  *      cmd_load.c      load, free, pin, unpin, verify, export, copy       cmd_jobs.c   cv jobs ...
  *      job_follow.c    starts a job and shows it                          load_check.c cv load --check
@@ -21,7 +22,7 @@ enum { JOB_FROM, JOB_TO, JOB_BOTH };
 
 struct job_order {
     struct cli *cli;
-    struct rec_job job; /* this field and the next borrow from the fields below */
+    struct rec_job job; /* `job` and `spec` point into the fields below */
     struct rec_job_spec spec;
     bool detach, check, null, names;
     uint64_t pinned_bytes; /* the pinned bytes that the job has found */
@@ -56,10 +57,10 @@ int job_time_parse(struct cli *cli, const char *text, uint64_t *ret_ns);
 void job_path_trim_slashes(char *path);
 int job_order_add_path(struct job_order *o, char *path);
 
-/* Sets the paths, the ends and the title from the arguments and the list file. */
+/* Sets the job's paths, or its source and destination, and its title, from the arguments and the list file. */
 int job_places_read(struct job_order *o);
 
-/* Refuses a copy into itself, also through an attachment. */
+/* Refuses a copy whose source and destination overlap, even if they do so through an attachment. */
 int job_places_check(struct job_order *o, struct curvine *cv);
 
 /* The steps of cv free --names. The first function checks that the names below the paths may be forgotten, and the

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the targets of a job: the paths on the command line, a file with a list of paths, or the two ends of a copy. */
+/* Reads the targets of a job: the paths on the command line, a file with a list of paths, or the source and destination
+ * of a copy (its two "ends"). */
 #include <fcntl.h>
 #include <search.h>
 
@@ -66,8 +67,8 @@ static int join(struct job_order *o, const char *directory, const char *name, ch
                : cli_usage(o->cli, "a path is too long");
 }
 
-/* Translates a local path to a path of the namespace. Finding its mount is slow, so entries in one directory share
- * that. */
+/* Translates a local path to a path of the namespace. Finding the path's mount is slow, so consecutive entries of one
+ * directory reuse the result. */
 static int local_entry(struct job_order *o, struct list_reader *l, const char *entry, char path[JOB_PATH_SIZE])
 {
     const char *slash = strrchr(entry, '/'), *name = slash ? slash + 1 : entry;
@@ -139,7 +140,8 @@ static bool is_uri(const char *place)
 static const char *const param_flags[] = {
     [JOB_FROM] = "from-param from-param-file", [JOB_TO] = "to-param to-param-file", [JOB_BOTH] = "param param-file"};
 
-/* Collects the parameters of a store at one end. Those for this end take precedence over those for both. */
+/* Collects the parameters of the store that is a copy's source or destination. Parameters given for that side take
+ * precedence over those given for both. */
 static int read_store(struct job_order *o, struct job_order_end *e, const char *uri, struct wire_list *ret_params)
 {
     struct attachment_params p cleanup(attachment_params_fini) = {0};
@@ -171,7 +173,8 @@ static int read_end(struct job_order *o, struct job_order_end *e, const char *ar
     job_path_trim_slashes(e->place);
     ret->place = text_of(e->place);
     const char *path = is_uri(e->place) ? strchr(strstr(e->place, "://") + 3, '/') : e->place;
-    if (status == CLI_OK && path && path[1] && !job_path_is_plain(path + 1)) /* job_places_check() compares texts */
+    /* Require a normalized path, because job_places_check() compares paths as strings. */
+    if (status == CLI_OK && path && path[1] && !job_path_is_plain(path + 1))
         return cli_usage(o->cli, "'%s': write it without '//', '.' and '..'", argument);
     return status;
 }
@@ -199,8 +202,8 @@ static bool is_inside(struct text inner, struct text outer)
            (inner.n == outer.n || inner.p[outer.n] == '/');
 }
 
-/* Returns whether one end lies inside the other. Equal names at two addresses are the usual case of a migration, so
- * only a certain match counts. */
+/* Returns whether one side of a copy lies inside the other. Two stores must certainly be the same to count, because a
+ * migration usually copies between buckets of the same name at two endpoints. */
 static bool lies_in(const struct rec_job_end *inner, const struct rec_job_end *outer)
 {
     struct store_name a, b;

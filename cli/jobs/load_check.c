@@ -12,7 +12,7 @@ struct check {
     struct curvine *cv;
     const struct cluster_map *map;
     const struct rec_job_spec *spec;
-    size_t top_n;                                       /* the length of the named directory's path */
+    size_t top_n;                                       /* the length of the argument directory's path */
     uint64_t inodes[PRESENCE_MAX], sizes[PRESENCE_MAX]; /* the workers are queried in batches */
     bool written[PRESENCE_MAX]; /* the file may have written blocks, since its attachment is not read-only */
     unsigned n;
@@ -50,8 +50,8 @@ static int add_block(const struct block_place *b, void *arg)
     return 0;
 }
 
-/* Computes the cached bytes of one file. A block that several workers have counts once. A written file is whole
- * without its holes, and also if the master has its content. */
+/* Computes the cached bytes of one file, and whether it is fully cached. A block that several workers have counts once.
+ * The holes of a written file need not be cached, and neither does content that the master stores. */
 static int count_once(const struct check *w, unsigned i, const struct held *sum, uint64_t *ret, bool *ret_whole)
 {
     struct file f = {.cached = sum->most, .is_held = sum->cached > 0};
@@ -68,8 +68,9 @@ static int count_once(const struct check *w, unsigned i, const struct held *sum,
     return tree_is_gone(r) ? 0 : r;
 }
 
-/* Queries the workers for the cached bytes of a batch of files. Most files have one block, and its owner has it.
- * Only the other files need all workers: a copy may lie on any of them. */
+/* Queries the workers for the cached bytes of a batch of files. It first queries only the owner of each file's first
+ * block, since most files have one block. For files that are incomplete there, it queries all workers, because any of
+ * them may have a copy. */
 static int query_held(const struct check *w, struct held *sums)
 {
     uint64_t owners[PRESENCE_MAX] = {0}, lacking[PRESENCE_MAX];

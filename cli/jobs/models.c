@@ -35,8 +35,8 @@ static uint32_t span_to(struct text t, uint32_t at, const char *ends)
     return at;
 }
 
-/* Parses the name of a model. In an argument a revision has "%2F" for a slash, and a path may follow it. In the URI
- * of an attachment none does. */
+/* Parses the hf:// name of a model. With has_path, as for an argument, a path may follow the revision, so a slash in
+ * the revision is written "%2F". In the URI of an attachment no path follows. */
 static bool parse(struct text uri, bool has_path, struct model *ret)
 {
     if (uri.n <= strlen(SCHEME) || strncasecmp(uri.p, SCHEME, strlen(SCHEME)) != 0)
@@ -63,8 +63,8 @@ static bool is_whole_hub(const struct rec_attachment *a)
     return a->uri.n == strlen(SCHEME) && strncasecmp(a->uri.p, SCHEME, a->uri.n) == 0;
 }
 
-/* Ranks an attachment as the source of a model. Returns 0 if the attachment does not have the model. An attachment
- * of this one repository ranks above hf://. */
+/* Ranks an attachment as the source of a model. Returns 0 if the attachment does not have the model. An attachment of
+ * this one repository ranks above one of the whole hub (hf://). */
 static int rank_of(const struct rec_attachment *a, const struct model *m)
 {
     struct buf allowed cleanup(buf_fini) = {0};
@@ -106,7 +106,8 @@ static int find_attachment(struct job_order *o, const char *argument, const stru
                      : CLI_OK;
 }
 
-/* Resolves a revision to its commit, and looks that up so that the folder shows it. */
+/* Resolves a revision to its commit. Then looks up the commit's directory, since the repository's folder shows a commit
+ * only after a lookup. */
 static int resolve_revision(struct job_order *o, const char *folder, struct text revision,
                             char commit[HUB_COMMIT_DIGITS + 1])
 {
@@ -132,8 +133,8 @@ static int resolve_revision(struct job_order *o, const char *folder, struct text
                  : CLI_OK;
 }
 
-/* Fetches the Hub's record of the commit, which a gateway needs. The record is no part of the model, so a failure
- * does not count. */
+/* Reads the Hub's record of the commit into the cache, because a gateway needs it. The record is no part of the model,
+ * so a failure is ignored. */
 static void fetch_record(struct job_order *o, struct text top, const char *folder, const char *commit)
 {
     struct buf path cleanup(buf_fini) = {0};
@@ -147,12 +148,13 @@ static void fetch_record(struct job_order *o, struct text top, const char *folde
     curvine_file_close(record);
 }
 
-static bool takes_away(const struct job_order *o)
+static bool frees_or_unpins(const struct job_order *o)
 {
     return o->job.kind == JOB_FREE || o->job.kind == JOB_UNPIN;
 }
 
-/* main may have moved since a model was loaded. So freeing and unpinning mean all its commits, unless one is named. */
+/* Without a revision or a path in the argument, cv free and cv unpin cover all commits of the model. The branch main
+ * may have moved since the model was loaded. */
 int model_add(struct job_order *o, const char *argument)
 {
     struct buf path cleanup(buf_fini) = {0}, folder cleanup(buf_fini) = {0};
@@ -166,7 +168,8 @@ int model_add(struct job_order *o, const char *argument)
     if (buf_append(&o->hub.numbers, &o->paths.count, sizeof(uint32_t)) < 0)
         return cli_fail(o->cli, -ENOMEM, NULL, "%s", argument);
     o->job.flags |= JOB_RECURSIVE;
-    /* The URI of an attachment means that attachment, also with slashes in its revision or without an organization. */
+    /* An argument that is an attachment's URI means that attachment. This works even if its revision has slashes, or
+     * its name has no organization. */
     if (url_route(&o->hub.list.attachments, NULL, argument, &place) > CURVINE_ROUTE_STORE)
         return job_order_add_path(o, place.path);
     if (!parse(text_of(argument), true, &m))
@@ -179,7 +182,7 @@ int model_add(struct job_order *o, const char *argument)
         if (hub_repository_folder(&m.repository, &folder) < 0)
             return cli_fail(o->cli, -ENOMEM, NULL, "%s", argument);
         ufs_print(&path, "/%s", ufs_string(&folder));
-        if (takes_away(o) && !m.revision.n && !m.path.n)
+        if (frees_or_unpins(o) && !m.revision.n && !m.path.n)
             return job_order_add_path(o, (char *)path.p);
         if ((status = resolve_revision(o, ufs_string(&path), revision_of(&m), commit)) != CLI_OK)
             return status;
@@ -191,7 +194,7 @@ int model_add(struct job_order *o, const char *argument)
     return job_order_add_path(o, (char *)path.p);
 }
 
-/* The job itself reports a path that cannot be found. */
+/* A path that cannot be found is skipped here, because the job itself reports it. */
 int model_check_others(struct job_order *o)
 {
     const uint32_t *models = (const void *)o->hub.numbers.p;
@@ -225,7 +228,7 @@ int model_fill_folder(struct job_order *o, const char *path)
 {
     struct buf folder cleanup(buf_fini) = {0};
     char commit[HUB_COMMIT_DIGITS + 1];
-    if (takes_away(o) || !(strstr(path, "/models--") || strstr(path, "/datasets--")))
+    if (frees_or_unpins(o) || !(strstr(path, "/models--") || strstr(path, "/datasets--")))
         return CLI_OK;
     const int status = list_attachments(o);
     if (status != CLI_OK)
