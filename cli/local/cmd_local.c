@@ -70,7 +70,7 @@ static int unmount_one(const struct host_mount *m, pid_t pid, void *arg)
     l->status = unmount_here(l->cli, m->point, m, l->how);
     if (l->status == CLI_OK)
         print_text(stderr, "%-8s unmounted\n", m->point);
-    return l->status == CLI_OK ? 1 : -EBUSY; /* the list has changed, so start again */
+    return l->status == CLI_OK ? 1 : -EBUSY; /* the list of mounts has changed, so the caller starts again */
 }
 
 /* Unmounts while the cluster still runs, so that the mounts' writes reach it. */
@@ -90,8 +90,8 @@ static int unmount_all(struct cli *cli, const char *dir, enum unmount_how how)
     return l.status;
 }
 
-/* Stops the daemons of a local cluster whose directory was deleted. A directory that still has a configuration may
- * be that of an installed cluster. */
+/* Stops the daemons of a local cluster whose directory was deleted. It removes the mounts only if the configuration is
+ * gone too, because a directory that still has one may belong to an installed cluster. */
 static int stop_deleted(struct cli *cli, const char *dir, enum unmount_how how)
 {
     char config[LOCAL_DIR_MAX + 32];
