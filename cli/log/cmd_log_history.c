@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv log slow, events and removed. They fetch whole streams of the leader's history, which is small, and select here. */
+/* cv log slow, events and removed print the leader's history of slow requests, events and removals. The history is
+ * small, so cv fetches all entries of a kind, and filters them itself. */
 #include <limits.h>
 #include <pwd.h>
 #include <sys/stat.h>
@@ -43,9 +44,9 @@ static struct text next_name(struct text *path)
     return name;
 }
 
-/* Returns whether path is at or below the wanted one, or with or_above also above it. A name that the leader did not
- * find matches any name. */
-static bool concerns(struct text path, struct text wanted, bool or_above)
+/* Returns whether `path` is at or below `wanted`, or with or_above also above it. A component whose name the leader
+ * could not find (UNKNOWN_NAME) matches any name. */
+static bool path_matches(struct text path, struct text wanted, bool or_above)
 {
     if (!path.n)
         return false;
@@ -73,8 +74,8 @@ static bool is_wanted(const struct history *h, enum history_stream stream, const
         return false;
     if (h->host && !is_host(e->host, h->host) && !is_host(e->worker, h->host))
         return false;
-    return !h->path[0] || concerns(e->path, text_of(h->path), or_above) ||
-           concerns(e->new_path, text_of(h->path), or_above);
+    return !h->path[0] || path_matches(e->path, text_of(h->path), or_above) ||
+           path_matches(e->new_path, text_of(h->path), or_above);
 }
 
 static int read_stream(struct history *h, struct curvine *cv, enum history_stream stream)
@@ -112,7 +113,7 @@ static int find_user(struct cli *cli, const char *name, uint64_t *ret)
     return CLI_OK;
 }
 
-/* As cli_any_path(), but the end of a local path may be gone. */
+/* As cli_any_path(), but the last components of a local path need not exist any more. */
 static int find_path(struct cli *cli, const char *argument, char *out, size_t size)
 {
     char there[PATH_MAX];
@@ -131,7 +132,7 @@ static int find_path(struct cli *cli, const char *argument, char *out, size_t si
     return status;
 }
 
-/* Reads the streams from first to last. Returns an exit status. */
+/* Fetches the history's streams from `first` to `last`. Returns an exit status. */
 static int history_read(struct cli *cli, struct history *h, int argc, char **argv, enum history_stream first,
                         enum history_stream last)
 {
@@ -188,7 +189,8 @@ static void add_user(struct out *o, uint64_t user)
         out_text(o, NULL);
 }
 
-/* Adds two cells: the sum, and the hops in ms. The text for people omits hops below a millisecond. */
+/* Adds two cells in ms: a request's total time, and the time of each of its stages (hops). The text for people omits
+ * stages below a millisecond. */
 static void add_hops(struct out *o, const struct wire_list *hops)
 {
     char shown[256] = "", name[32], time[32];

@@ -18,7 +18,8 @@ struct log_view log_view_of_flags(const struct cli *cli)
     const uint64_t since_ns = time_of(cli_flag(cli, "since"), 0);
     const struct flag *until = cli_flag(cli, "until");
     uint64_t until_ns = time_of(until, UINT64_MAX);
-    if (until_ns < since_ns && unit_is_time_of_day(until->value)) /* such as 08:00 to 10:00, typed at nine */
+    /* Ignore an --until whose time of day is still to come, as in 08:00 to 10:00 typed at nine. */
+    if (until_ns < since_ns && unit_is_time_of_day(until->value))
         until_ns = UINT64_MAX;
     return (struct log_view){.since_ns = since_ns,
                              .until_ns = until_ns,
