@@ -60,8 +60,8 @@ static bool print_overlap(struct cli *cli, struct curvine *cv, const struct atta
     return false;
 }
 
-/* Gives advice when a local directory cannot be attached. The services can access less of their host than the user
- * can. */
+/* Gives advice when a local directory cannot be attached. systemd sandboxes the services, so they may lack access that
+ * the user has. */
 static void advise_on_directory(struct cli *cli, const char *uri, int r)
 {
     char dir[4096];
@@ -116,7 +116,8 @@ static int query_leader(struct cli *cli, struct curvine *cv, const struct attach
     return r ?: -(int)ret->error;
 }
 
-/* Chooses the settings for scratch space that evicts. Its files may go at any time, so they need no protection. */
+/* Sets the defaults for scratch space with --evict: one replica, and ATTACHMENT_ACK_APPLIED. Its files may be deleted
+ * at any time, so they need no protection. */
 static int choose_for_eviction(struct cli *cli, struct attachment *a)
 {
     const char *limit = attachment_params_value(&a->params, ATTACHMENT_EVICT);
@@ -130,8 +131,9 @@ static int choose_for_eviction(struct cli *cli, struct attachment *a)
     return r < 0 ? cli_fail(cli, r, NULL, "attach :%s", a->path) : CLI_OK;
 }
 
-/* Objects that a writable attachment has written hold symlinks and modes in their metadata. Reading that costs a HEAD for
- * each object, so a plain attachment only gets a hint. A frozen set must be the data as it was written. */
+/* Handles a store that another, writable attachment writes to. Its objects keep symlinks and modes in their metadata,
+ * and reading that costs a HEAD for each object. So a plain attachment only gets a hint to turn that on. An attachment
+ * for cv freeze gets it turned on, because a frozen set must be the data as it was written. */
 static int follow_writer(struct cli *cli, struct curvine *cv, struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -156,14 +158,14 @@ static int follow_writer(struct cli *cli, struct curvine *cv, struct attachment 
     }
     const bool can_be_written =
         !text_equal(ours.family, TEXT("hf")) && strncasecmp(a->uri, "http", strlen("http")) != 0;
-    /* Another cluster may have written the store. */
+    /* No attachment here writes to the store, but another cluster may have. So give a general hint. */
     if (can_be_written && cli->form == OUT_TABLE && isatty(STDERR_FILENO))
         cli_say(cli, "if Curvine wrote these objects, their symlinks and modes need --param attributes=metadata\n");
     return CLI_OK;
 }
 
-/* Creates the directories above the attachment. A path below another attachment is refused first, because its
- * directories would reach that bucket. */
+/* Creates the directories above the attachment. A path below another attachment is refused first, because the new
+ * directories would be created in that attachment's bucket. */
 static int make_parents(struct cli *cli, struct curvine *cv, const struct attachment *a)
 {
     if (!cli_flag(cli, "parents") || a->flags & ATTACHMENT_CHECK || strrchr(a->path, '/') == a->path)
@@ -175,8 +177,8 @@ static int make_parents(struct cli *cli, struct curvine *cv, const struct attach
     return r < 0 ? cli_fail(cli, r, NULL, "make the directories above :%s", a->path) : CLI_OK;
 }
 
-/* Stats the top directory once, which requests its time from the bucket. Neither a reader nor a listing of :/ should
- * wait for that. */
+/* Stats the attachment's top directory once, which makes the master fetch its time from the bucket. So neither a reader
+ * nor a listing of :/ has to wait for that later. */
 static void request_date(struct curvine *cv, uint64_t inode)
 {
     (void)curvine_run(cv, &(struct curvine_request){.op = CURVINE_GETATTR, .inode = inode, .timeout_ms = 2000});
@@ -200,7 +202,7 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
         return cli_usage(cli, "':/' itself cannot be an attachment: choose a directory of it, such as :/data");
     if (cli->form == OUT_TABLE)
         attachment_params_print_sources(&a->params);
-    if (r < 0 && response.reason.n) { /* the store's or the master's message names the call and the fix */
+    if (r < 0 && response.reason.n) { /* the message names the failed call and the fix */
         print_text(stderr, "cv mount: cannot attach %s: " TEXT_FMT " (%s)\n  %s\n", a->uri, TEXT_ARG(response.reason),
                    failure_name(r), attachment_refusal_outcome(response.reason));
         attachment_refusal_advise(&a->params, response.reason);

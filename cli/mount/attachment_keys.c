@@ -65,8 +65,8 @@ static int take_keys_of_profile(struct attachment_params *p, const struct aws_pr
     return r;
 }
 
-/* Takes the keys of a profile or of a web identity. A web identity of the environment comes after the role of the
- * usual profile, and before its keys. */
+/* Takes the credentials from an AWS profile, or from a web identity in the environment. A named profile always wins.
+ * The default profile wins only if it has a role without a token file. */
 static int take_keys(struct attachment_params *p, const struct aws_profile *a, bool named, char *why, size_t size)
 {
     const char *reason = NULL;
@@ -87,8 +87,9 @@ static int take_endpoint(struct attachment_params *p, const struct aws_profile *
     return take_setting(p, "endpoint", endpoint, variable ? variable : p->profile);
 }
 
-/* Takes the endpoint, region and addressing from the profile. Keys that were given by --param are for another
- * service than the profile's, unless AWS is meant. */
+/* Takes the endpoint, region and addressing style from the AWS profile. Keys given by --param may be for another
+ * service than the profile's. So with such keys the profile supplies no endpoint and no style, and supplies the region
+ * only if no endpoint is set, which means AWS. */
 static int take_place(struct attachment_params *p, const struct aws_profile *a, bool keys_given)
 {
     const char *style = a->value[AWS_SETTING_ADDRESSING];

@@ -76,8 +76,7 @@ const char *attachment_store_of(const char *scheme)
     return "";
 }
 
-/* Returns whether a parameter's row applies to this scheme. The parameters of the store "any" apply to every
- * attachment. */
+/* Returns whether a parameter applies to this scheme. A parameter whose store is "any" applies to every attachment. */
 static bool is_for(size_t row, const char *scheme)
 {
     return strcmp(parameter_rows[row].store, attachment_store_of(scheme)) == 0 ||
@@ -124,8 +123,8 @@ static int add(struct attachment_params *p, struct text name, const char *value,
     return 0;
 }
 
-/* Notes a parameter that was given twice. Only two values from one source count as a mistake, since --param may
- * override a file. */
+/* Notes a parameter that one source gives twice with different values. Values from two sources are no mistake, since
+ * --param may override a file. */
 static void note_twice(struct attachment_params *p, struct text name, const char *value, const char *from)
 {
     for (uint32_t i = 0; i < p->n; i++)
@@ -301,7 +300,7 @@ const char *attachment_refusal_outcome(struct text reason)
 
 void attachment_refusal_advise(const struct attachment_params *p, struct text reason)
 {
-    /* The advice as src/ufs words it. The first match counts. */
+    /* Each row has a piece of advice exactly as src/ufs words it in a reason. The first row that matches counts. */
     static const struct {
         const char *advice, *parameter;
     } mistakes[] = {
@@ -379,7 +378,7 @@ int attachment_uri_name(const char *uri, char *out, size_t size)
         n--;
     const char *slash = n ? memrchr(p, '/', of_hub ? min(n, strcspn(p, "@")) : n) : NULL;
     const char *name = slash ? slash + 1 : p;
-    if (!slash && !of_hub) /* CONTAINER@HOST */
+    if (!slash && !of_hub) /* drop the host from Azure's CONTAINER@HOST */
         n = min(n, strcspn(p, "@"));
     int length = snprintf(out, size, "%.*s", (int)(p + n - name), name);
     for (char *in_revision; (in_revision = strchr(out, '/'));)

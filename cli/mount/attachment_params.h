@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A store's parameters as the user gives them: --param NAME=VALUE, a file of such lines or of a cloud's credentials,
- * and the vendor's default credentials (store_keys.h). The names are those of ufs/ufs_params.def. Secrets are never
- * printed, and are wiped when freed.
- */
+/* Collects a store's parameters for the commands that attach or access it. They come from --param NAME=VALUE, from a
+ * file of such lines or of a cloud's credentials, and from the vendor's default credentials (store_keys.h). The names
+ * are those of ufs/ufs_params.def. Secrets are never printed, and are wiped when freed. */
 #pragma once
 
 #include <stdbool.h>
@@ -23,12 +21,12 @@ struct attachment_params {
     char *name[ATTACHMENT_PARAMS_MAX], *value[ATTACHMENT_PARAMS_MAX];
     /* Each parameter's origin: "--param", a file's name, "AWS_REGION"; borrowed. */
     const char *from[ATTACHMENT_PARAMS_MAX];
-    /* The parameter was found rather than given; its source is printed when it is used. */
+    /* cv has found the parameter in the environment or a vendor's file, and prints its source when it is used. */
     bool found[ATTACHMENT_PARAMS_MAX];
     uint32_t n;
     char ca_file[4096];          /* the CA file that the profile names; "": none */
-    char twice[64];              /* a name that was given again with another value, which does not count; "": none */
-    char temporary_profile[128]; /* a profile whose keys were taken and have a session token; "": none */
+    char twice[64];              /* a name that was repeated with another value, which is ignored; "": none */
+    char temporary_profile[128]; /* the AWS profile from which keys with a session token were taken; "": none */
     char profile[4300];          /* the string that `from` points to for a profile's settings */
 };
 
@@ -44,12 +42,12 @@ int attachment_params_add_scratch(struct attachment_params *p, const char *setti
 /* Adds a parameter of ufs/ufs_params.def, unless it is present. Errors: -E2BIG, -ENOMEM. */
 int attachment_params_offer(struct attachment_params *p, const char *name, const char *value, const char *from);
 
-/* param_formats.c: adds the parameters of a --param-file. */
+/* Adds the parameters of a --param-file (param_formats.c). */
 int attachment_params_read(struct attachment_params *p, const char *scheme, const char *file, char *why, size_t size);
 
-/* param_flags.c: adds the parameters of the flags with these names: first each NAME=VALUE, then the file. scheme is
- * NULL for scratch space. */
 struct cli;
+/* Adds the parameters that the flags with these names give: first each NAME=VALUE, then the file (param_flags.c).
+ * scheme is NULL for scratch space. */
 int attachment_params_of_flags(struct attachment_params *p, const struct cli *cli, const char *scheme,
                                const char *names, char *why, size_t size);
 
@@ -64,13 +62,15 @@ const char *attachment_store_of(const char *scheme);
 
 /* Prints the source of each parameter that was found rather than given. */
 void attachment_params_print_sources(const struct attachment_params *p);
-void attachment_params_warn_duplicates(const struct attachment_params *p); /* prints only that a name was given twice */
+/* Prints only the warning about a repeated name. */
+void attachment_params_warn_duplicates(const struct attachment_params *p);
 
-/* These functions add a found parameter of ufs/ufs_params.def, and remove a parameter. Errors: -E2BIG, -ENOMEM. */
+/* attachment_params_find() adds a parameter that cv has found itself, and that the user has not given.
+ * attachment_params_drop() removes a parameter. Errors: -E2BIG, -ENOMEM. */
 int attachment_params_find(struct attachment_params *p, const char *name, const char *value, const char *from);
 void attachment_params_drop(struct attachment_params *p, const char *name);
 
-/* Appends a parameter of another set, which still owns it. */
+/* Appends parameter i of p to `to`, without copying it. p still owns the strings. */
 void attachment_params_borrow(struct attachment_params *to, const struct attachment_params *p, uint32_t i);
 
 /* Checks that a URI has a known scheme, and something after it. `scheme` gets the scheme, such as "s3". */
@@ -80,12 +80,12 @@ int attachment_uri_check(const char *uri, char *scheme, size_t scheme_size, char
  * -EINVAL. */
 int attachment_uri_name(const char *uri, char *out, size_t size);
 
-/* Returns the line that follows a refusal with this reason. */
+/* Returns the line that tells the user what, if anything, a refused attachment has left in the store. */
 const char *attachment_refusal_outcome(struct text reason);
-/* For common mistakes, repeats the advice on a separate line, because the reason has it only after a URL and the
- * store's message. */
+/* For a common mistake, prints the advice from the leader's reason again on a separate line. In the reason it is easy
+ * to miss, behind a URL and the store's message. */
 void attachment_refusal_advise(const struct attachment_params *p, struct text reason);
 
-/* Returns whether p would turn on eviction for an attachment with the parameters `before`. */
 struct wire_list;
+/* Returns whether p would turn on eviction for an attachment with the parameters `before`. */
 bool attachment_params_begin_eviction(const struct attachment_params *p, const struct wire_list *before);

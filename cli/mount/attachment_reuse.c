@@ -46,7 +46,8 @@ static int check_store(struct cli *cli, const struct attachment *a, const struct
                 *a->uri ? SHELL(a->uri) : "--mode scratch", a->may_be_there ? ", and cv mount :/OTHER DIR" : "");
         return CLI_FAILED;
     }
-    /* A user who names the path may move its endpoint with a parameter. attachment_update() checks the rest. */
+    /* Unless the user has named the path, refuse parameters that would point the attachment at another endpoint.
+     * attachment_update() does the other checks. */
     const char *from = a->may_be_there ? attachment_moved_by(m, &a->params, true) : NULL;
     if (!from)
         return CLI_OK;
@@ -71,8 +72,8 @@ static int check_mode(struct cli *cli, const struct attachment *a, const struct 
     return CLI_OK;
 }
 
-/* Checks the attachment's keys: the leader tries the stored keys. A caller that may not request that gets the
- * leader's last error instead. A store that is down does not fail the command, because cached data can still be
+/* Has the leader test the attachment's stored credentials. If the caller may not request that test, the leader's last
+ * error for the store is used instead. A store that is down does not fail the command, because cached data can still be
  * read. */
 static int check_keys(struct cli *cli, struct curvine *cv, const struct attachment *a, const struct rec_attachment *m)
 {
@@ -91,13 +92,13 @@ static int check_keys(struct cli *cli, struct curvine *cv, const struct attachme
                 cli->command->name, a->path, TEXT_ARG(response.reason), SHELL(a->path));
         return CLI_FAILED;
     }
-    if (response.error && response.error != ENOENT) /* the store may have become empty */
+    if (response.error && response.error != ENOENT) /* ENOENT only means that the store has become empty */
         cli_say(cli, "the store of ':%s' fails, so only what is cached can be read: " TEXT_FMT "\n", a->path,
                 TEXT_ARG(response.reason));
     return CLI_OK;
 }
 
-/* Prints the attachment's properties that the command did not request. */
+/* Prints how the existing attachment differs from what the command has requested. */
 static void print_surplus(struct cli *cli, const struct attachment *a, const struct rec_attachment *m)
 {
     static const char *const deleting[] = {"ttl", ATTACHMENT_EVICT};
@@ -125,8 +126,9 @@ static void print_surplus(struct cli *cli, const struct attachment *a, const str
                     TEXT_ARG(attachment_stored_value(m, deleting[i])));
 }
 
-/* Compares the requested attachment with the existing one. Given parameters always count. Found ones count only if
- * the path was given too, so that a host which mounts what others have attached does not change their keys. */
+/* Compares the requested attachment with the existing one. Parameters that the user has given always apply. Those that
+ * cv has found in the environment apply only if the user has also named the path. So a host that merely mounts what
+ * others have attached does not change their credentials. */
 int attachment_reuse(struct cli *cli, struct curvine *cv, struct attachment *a, const struct rec_attachment *m)
 {
     struct attachment_params p = {0};
@@ -139,7 +141,7 @@ int attachment_reuse(struct cli *cli, struct curvine *cv, struct attachment *a, 
             attachment_params_borrow(&p, &a->params, i);
     }
     int status = check_store(cli, a, m) ?: check_mode(cli, a, m);
-    if (status == CLI_OK && m->uri.n && p.n == 0) /* otherwise the update tries the keys */
+    if (status == CLI_OK && m->uri.n && p.n == 0) /* with parameters, attachment_update() tests the keys */
         status = check_keys(cli, cv, a, m);
     status = status ?: attachment_update(cli, cv, m, &p, a->flags & ATTACHMENT_CHECK, NULL);
     if (ignored && !attachment_params_have_keys(&p) && (status == CLI_OK ? cli->form == OUT_TABLE : p.n > 0))

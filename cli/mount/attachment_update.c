@@ -97,7 +97,7 @@ int attachment_check_writeback_params(struct cli *cli, const struct attachment_p
     return CLI_OK;
 }
 
-/* These parameters together form the identity at the store, so new credentials replace all of the old ones. */
+/* The parameters that together form the identity at the store. New credentials replace all of them. */
 static const char *const of_keys[] = {"access_key", "secret_key",        "session_token",    "credentials",
                                       "profile",    "metadata_endpoint", "credentials_json", "account_key",
                                       "sas_token",  "connection_string", "client_secret",    "delegation_token"};
@@ -167,7 +167,7 @@ static int refuse_access(struct cli *cli, const struct rec_attachment *m, uint32
                             "  try: cv quota list shows them; remove it first, and set it again afterwards\n";
     print_text(stderr, "cv %s: :" TEXT_FMT " cannot become %s (%s): ", cli->command->name, TEXT_ARG(m->path),
                access_of(flags), failure_name(r));
-    fputs(cli_typed(cli, why), stderr); /* raw: our own words */
+    fputs(cli_typed(cli, why), stderr); /* raw: our own text needs no escaping */
     return CLI_FAILED;
 }
 
@@ -191,7 +191,7 @@ static void print_update(const struct rec_attachment *m, const struct attachment
     printf("%s\n", flags & ATTACHMENT_CHECK ? "; nothing was changed" : "; what is cached stays");
 }
 
-/* These parameters take effect when names are listed. Returns one that would change, or NULL. */
+/* Returns a changed parameter that takes effect only when the store's names are listed, or NULL if none changes. */
 static const char *needs_listing(const struct rec_attachment *m, const struct attachment_params *p)
 {
     static const char *const names[] = {"uid", "gid", "umask", "file_mode", "dir_mode", "attributes", "times"};
@@ -263,7 +263,8 @@ int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_atta
         return CLI_FAILED;
     }
     memcpy(sent.twice, p->twice, sizeof(sent.twice));
-    /* The daemons may need a different address for the store. */
+    /* Do not send an endpoint that cv has only found in the environment. The daemons may need a different address for
+     * the store. */
     for (uint32_t i = 0; i < p->n; i++)
         if (!p->found[i] || strcmp(p->name[i], "endpoint") != 0)
             attachment_params_borrow(&sent, p, i);

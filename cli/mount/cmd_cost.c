@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv cost: the requests that the cluster has sent to each attachment's store in a month, and the cache's savings. */
+/* cv cost shows the requests that the cluster has sent to each attachment's store in a month, and what the cache has
+ * saved. */
 #include <limits.h>
 
 #include "base/error.h"

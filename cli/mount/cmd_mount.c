@@ -92,8 +92,8 @@ static int list_attached(struct cli *cli, struct out *o)
     return CLI_OK;
 }
 
-/* One mount of this host in the list. A mount may hang, so each is probed on a separate thread while the master is
- * queried. --timeout covers all of them. */
+/* One mount of this host in the list. A mount may hang, so each is tested on a separate thread while cv queries the
+ * master. --timeout covers all these tests together. */
 struct mounted {
     struct list link;
     struct host_mount mount;
@@ -203,7 +203,6 @@ static int parse_mode(const char *name, uint8_t *ret)
     return -EINVAL;
 }
 
-/* Classifies the arguments by their form: a URI, a path of the namespace, or a mount point. */
 /* Returns NAME if the argument is NAME=VALUE of a secret parameter, and no file has that name. */
 static const char *secret_name_of(const char *argument)
 {
@@ -220,7 +219,7 @@ static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish
     if (n > 2)
         return cli_usage(cli, "takes what to mount and where: two arguments");
     for (int i = 0; i < n; i++) {
-        const char *secret = secret_name_of(arguments[i]); /* later messages would quote its value */
+        const char *secret = secret_name_of(arguments[i]); /* refuse it now, since later messages would quote it */
         if (secret)
             return cli_usage(cli, "%s is a parameter: give it with --param or --param-file", secret);
     }
@@ -273,7 +272,7 @@ static int read_flags(struct cli *cli, struct wish *w)
     return CLI_OK;
 }
 
-/* Reports an invalid URI. Hadoop and fsspec have other names for some schemes. */
+/* Reports an invalid URI. If its scheme is Hadoop's or fsspec's name for one of ours, suggests our name. */
 static int refuse_uri(struct cli *cli, const char *uri, const char *why)
 {
     struct store_name s;
@@ -287,7 +286,7 @@ static int refuse_uri(struct cli *cli, const char *uri, const char *why)
                : cli_usage(cli, "%s", why);
 }
 
-/* Fills in all fields of the attachment that need no request. */
+/* Fills in those fields of the attachment that come from the command line, and need no request to the cluster. */
 static int fill_attachment(struct cli *cli, struct wish *w, struct attachment *a)
 {
     char scheme[16] = "", why[512];
@@ -318,7 +317,8 @@ static int fill_attachment(struct cli *cli, struct wish *w, struct attachment *a
     return CLI_OK;
 }
 
-/* Removes doubled and final slashes from a path of the namespace, as the list shows it. */
+/* Removes doubled and final slashes from a path of the namespace, so that it matches the paths in the list of
+ * attachments. */
 static void tidy_path(char *p)
 {
     char *to = p;

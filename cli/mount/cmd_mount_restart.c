@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv mount restart: makes the supervisor of a mount start a new daemon. */
+/* cv mount restart replaces the daemon that serves a mount, by a request to the mount's supervisor process. */
 #include <errno.h>
 #include <limits.h>
 #include <poll.h>
@@ -35,9 +35,10 @@ static int request_once(pid_t pid, const char *program, uint64_t until_ms, struc
     int fd cleanup(closep) = supervisor_connect(name);
     if (fd < 0)
         return fd;
-    if (net_credentials(fd, &peer) < 0 || peer.pid != pid) /* any process can bind such a name */
+    if (net_credentials(fd, &peer) < 0 || peer.pid != pid) /* any process could bind this socket's name */
         return -ECONNREFUSED;
-    (void)supervisor_send(fd, SUPERVISOR_RESTART, 0, program, NULL, 0); /* the supervisor may have refused us already */
+    /* If the send fails, still read the response: the supervisor may have refused us already. */
+    (void)supervisor_send(fd, SUPERVISOR_RESTART, 0, program, NULL, 0);
     uint64_t now_ms = clock_ms();
     if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, (int)(max(until_ms, now_ms) - now_ms)) <= 0)
         return -CV_DEADLINE;
@@ -83,7 +84,8 @@ static int restart(struct restarting *t, const char *point)
     return CLI_OK;
 }
 
-/* Restarts the daemon of one mount. Bind mounts have no separate cv-fuse, and dead mounts have nothing to restart. */
+/* Restarts the daemon of one mount. Skips bind mounts, which have no cv-fuse of their own, and mounts whose cv-fuse has
+ * died. */
 static int restart_each(const struct host_mount *m, void *arg)
 {
     struct restarting *t = arg;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv mount show: the parameters of one attachment, each with its origin. */
+/* cv mount show prints the parameters of one attachment, each with its origin. */
 #include <stdio.h>
 
 #include "attachment/tier.h"

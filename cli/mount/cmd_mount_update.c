@@ -65,8 +65,8 @@ static int fill_params(struct cli *cli, const struct wish *w, struct text uri, s
     return CLI_OK;
 }
 
-/* Keeps the value of the parameter `attributes`, whose default depends on write-back. The known names were listed
- * under the old value, so it has to stay. */
+/* Sets the parameter `attributes` explicitly to its current value, before --rw or --read-only changes its default. The
+ * imported names were listed under that value, so it must not change. */
 static int keep_attributes(struct cli *cli, const struct rec_attachment *m, struct attachment_params *p)
 {
     bool has_metadata = m->flags & ATTACHMENT_WRITEBACK;

@@ -23,10 +23,10 @@
 #include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
-#define SAVES_MAX  5u /* more attempts mean that a program keeps writing */
+#define SAVES_MAX  5u /* the most flushes before a detach; needing more means that a program keeps writing */
 #define DETACH_MS  60000
 #define UNMOUNT_MS 30000
-#define POLL_MS    2000 /* a cv-fuse that takes longer may be held by a mount elsewhere */
+#define POLL_MS    2000 /* a cv-fuse that takes longer to exit may still serve another mount namespace */
 
 /* ---- unmounting on this host ------------------------------------------------------------------------------------- */
 
@@ -36,16 +36,15 @@ static int report_busy(struct cli *cli, const char *point)
     unsigned n = mounts_holders(point, &holders);
     print_text(stderr, "cv %s: '%s' is in use", cli->command->name, point);
     if (n)
-        fprintf(stderr, " by\n%.*s", (int)holders.n, (char *)holders.p); /* raw: escaped lines */
+        fprintf(stderr, " by\n%.*s", (int)holders.n, (char *)holders.p); /* raw: the lines are escaped already */
     else
         fprintf(stderr, "; only root can see by whom\n");
     cli_say(cli, "  try: end them, or cv umount --lazy %s: hides it now, unmounts when they end\n", SHELL(point));
     return CLI_FAILED;
 }
 
-/* Reports a mount that another mount namespace still has. A copy of the mount in another mount namespace (made with
- * propagation off: unshare --mount, a container) keeps the super block alive, so the kernel does not notify cv-fuse
- * of an unmount here. */
+/* Reports that another mount namespace still has the mount, as after unshare --mount or in a container with propagation
+ * off. That copy keeps the super block alive, so the kernel does not notify cv-fuse of an unmount here. */
 static int report_elsewhere(struct cli *cli, const char *point, pid_t other, pid_t pid)
 {
     cli_say(cli,
@@ -79,8 +78,9 @@ static int wait_leaving(struct cli *cli, const char *point, const struct host_mo
     pid_t other = r < 0 && how == UNMOUNT_NORMAL ? mounts_elsewhere(m) : 0;
     if (other)
         return report_elsewhere(cli, point, other, pid);
-    /* No visible process has the mount any more, yet the kernel has not notified cv-fuse. Perhaps only a descriptor
-     * holds a dying namespace. On a signal, cv-fuse also commits the written data before it exits. */
+    /* If cv-fuse still runs, signal it to stop; it commits the written data before it exits. After a normal unmount
+     * this means that no visible process has the mount, yet the kernel has not notified cv-fuse. Perhaps only a
+     * descriptor keeps a dying mount namespace alive. */
     if (r < 0)
         r = process_stop(pid, until);
     if (r < 0)
@@ -112,7 +112,7 @@ int unmount_here(struct cli *cli, const char *point, const struct host_mount *m,
     if (r == -EBUSY)
         return report_busy(cli, point);
     if (r == -EIO) {
-        struct stat mtab; /* the helper reads this file, which lists the mounts only if it is a link */
+        struct stat mtab; /* fusermount3 reads /etc/mtab, which lists the mounts only if it is a link */
         bool link = lstat("/etc/mtab", &mtab) == 0 && S_ISLNK(mtab.st_mode);
         return cli_fail(cli, r, link ? NULL : "as root: ln -sf ../proc/self/mounts /etc/mtab", "unmount '%s': %s",
                         point, mounts_helper_said());
@@ -168,8 +168,8 @@ static void say_unsaved(const struct cli *cli, const struct served *s)
     config_free(its.config);
 }
 
-/* Removes a mount from those that its local cluster remembers. config is the file of the mount's cv-fuse, whose
- * cluster may differ from this command's. "" means unknown. */
+/* Removes a mount from those that its local cluster restores at its start. `config` is the configuration file of the
+ * mount's cv-fuse, or "" if unknown. That cluster may differ from this command's. */
 static void forget_mount(struct cli *cli, const char *point, const char *config)
 {
     char dir[PATH_MAX];
@@ -225,7 +225,7 @@ struct detaching {
     bool prompts;
 };
 
-/* Prints a mount of the detached path. Only the mounts of this host are found. */
+/* Warns of a mount that shows the path which is being detached. Only the mounts of this host are found. */
 static int print_mounted(const struct host_mount *m, void *arg)
 {
     const struct detaching *d = arg;
@@ -251,8 +251,8 @@ static int confirm_with_user(const char *path, struct text uri)
     return cli_reads_yes();
 }
 
-/* Warns of unfinished uploads in the store. The keys are deleted with the attachment, so no worker can abort its
- * uploads. */
+/* Warns that unfinished multipart uploads may stay in the store. A detach deletes the attachment's credentials, so no
+ * worker can abort those uploads. */
 static void warn_of_parts(struct cli *cli, struct text uri)
 {
     static const char *const remedies[][2] = {
@@ -307,7 +307,7 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
 /* Uploads all unsaved changes before a detach. The trash is purged last, when nothing else prevents detaching. */
 static int save_all(struct cli *cli, struct curvine *cv, const struct rec_attachment *attachment, const char *argument)
 {
-    /* No attachment has the id 0, so this only checks the caller's rights. */
+    /* First check the caller's rights, by requesting the removal of attachment 0, which never exists. */
     const struct msg_attachment_remove none = {.head = cli_head()};
     struct buf body cleanup(buf_fini) = {0};
     int r = client_query(cv, MSG_attachment_remove, msg_attachment_remove_desc(), &none, 0, &body);
@@ -320,8 +320,8 @@ static int save_all(struct cli *cli, struct curvine *cv, const struct rec_attach
     return status == CLI_OK ? sync_flush(cli, argument, FLUSH_OPEN_FILES) : status;
 }
 
-/* Flushes and detaches, and repeats that if necessary. New unsaved changes can appear after a flush: the master
- * deletes the copies of removed files when their last readers close them. */
+/* Flushes and detaches, and repeats both while the detach finds unsaved changes. Those can appear after a flush: when
+ * the last reader closes a removed file, the master deletes the object that it has kept under a staging key. */
 static int save_and_remove(struct cli *cli, struct curvine *cv, const struct rec_attachment *attachment,
                            const char *argument, bool force)
 {

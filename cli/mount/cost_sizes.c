@@ -30,7 +30,7 @@ static bool is_known(const struct curve *c)
     return c->samples >= SAMPLES_MIN && c->read_bytes && c->has[TODAY];
 }
 
-/* Sums the workers' curves. Returns how many workers that are in the cluster have given no curve. */
+/* Sums the workers' curves of hit ratio by cache size. Returns how many workers of the cluster have given no curve. */
 static unsigned add_up(struct cli *cli, struct curvine *cv, const struct cluster_map *map, struct curve *c)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -55,8 +55,8 @@ static unsigned add_up(struct cli *cli, struct curvine *cv, const struct cluster
     return missing;
 }
 
-/* Adds the measured traffic. Workers do not know how much of an opened block a program on their host reads. So only
- * the clients can measure the hit rate. */
+/* Adds the bytes that clients were served and that were fetched from stores, which give the measured hit rate. Only
+ * clients can measure the former, since a worker does not know how much of an opened block a local program reads. */
 static void add_served(struct curvine *cv, struct curve *c)
 {
     const struct msg_costs request = {.head = cli_head()};

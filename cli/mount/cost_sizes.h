@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv cost --sizes: the hit ratio as a function of the cache size, summed over the curves of all workers. */
+/* cv cost --sizes estimates the hit ratio for other cache sizes, from the sum of all workers' miss ratio curves. */
 #pragma once
 
 #include "cli/rpc/connect.h"

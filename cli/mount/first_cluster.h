@@ -4,13 +4,13 @@
 
 #include "cli/cli.h"
 
-/* Returns whether the command should start the local cluster. It never does if another cluster is named or installed.
- * Unless the user has requested the start, this prompts on a terminal, and only if none of the cluster's daemons
- * runs. */
+/* Returns whether cv mount should start the local cluster. It never should if another cluster is named or installed. If
+ * the user has not `requested` the start, this asks for confirmation, but only on a terminal and only if none of the
+ * cluster's daemons runs. */
 bool first_cluster_is_wanted(struct cli *cli, bool requested);
 
 /* Starts the cluster, and prints how to stop it. Returns a status. */
 int first_cluster_start(struct cli *cli);
 
-/* Checks that --capacity can be satisfied. Returns a status. */
+/* Checks that --capacity can be satisfied. Returns an exit status. */
 int first_cluster_check(struct cli *cli);

@@ -15,7 +15,7 @@
 #include "base/hash.h"
 #include "cli/host/process.h"
 
-#define FORMAT    "curvine mount 1" /* the first word of a launch */
+#define FORMAT    "curvine mount 1" /* the first string of a stored command line */
 #define BYTES_MAX (1u << 20)
 #define SUFFIX    ".mount"
 
@@ -45,7 +45,7 @@ const char *launch_arguments(const struct buf *launch, const char *argv[LAUNCH_A
     for (size_t at = 0, word = 0; at < launch->n; at += strlen(p + at) + 1, word++) {
         if (n == LAUNCH_ARGUMENTS_MAX - 1)
             return NULL;
-        if (word >= array_size(variables)) /* FORMAT makes up for the NULL in variables */
+        if (word >= array_size(variables)) /* skip FORMAT and the variables; FORMAT takes the place of their NULL */
             argv[n++] = p + at;
     }
     argv[n] = NULL;

@@ -8,7 +8,7 @@
 #include "base/printable.h"
 #include "cli/rpc/connect.h"
 
-#define PATH_SIZE 8700 /* an attachment's path, a directory's below it, and '/' */
+#define PATH_SIZE 8700 /* an attachment's path, a '/', and a directory's path below it */
 
 /* Builds the namespace path of a record's directory. */
 static void path_of(const struct rec_attachment *m, const struct rec_left_out *l, char *out)

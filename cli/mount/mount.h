@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The two halves of cv mount: attaching an under file system to a path of the namespace, and mounting a path on this
- * host.
- */
+/* The two halves of cv mount: attaching a store to a path of the namespace, and mounting a path on this host. */
 #pragma once
 
 #include "cli/cli.h"
@@ -20,10 +17,10 @@ struct attachment {
     uint8_t mode;      /* enum attachment_mode */
     uint32_t flags;    /* enum attachment_flag */
     uint8_t ack_mode;  /* enum attachment_ack */
-    bool may_be_there; /* no path was given, so an attachment of the same URI there counts as success */
+    bool may_be_there; /* cv chose the path, so an existing attachment of this URI there counts as success */
     bool mode_given, ack_given;
     bool is_for_freeze;
-    bool only_given; /* the leader adds no identity, region or endpoint itself */
+    bool only_given; /* the leader must not add its own identity, region or endpoint */
     struct attachment_params params;
 };
 
@@ -34,7 +31,8 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a);
 /* As attachment_add(), for the case that m already exists at a->path. On success a->mode is the mode of m. */
 int attachment_reuse(struct cli *cli, struct curvine *cv, struct attachment *a, const struct rec_attachment *m);
 
-/* Returns whether another URI is attached at path, or this URI is already attached at other. */
+/* Returns whether `uri` should be attached at `other` instead of `path`: another URI is attached at `path`, or this URI
+ * is already attached at `other`. */
 bool attachment_needs_other_path(struct curvine *cv, const char *uri, const char *path, const char *other);
 
 struct text attachment_stored_value(const struct rec_attachment *m, const char *name); /* empty: the default */
@@ -50,8 +48,8 @@ const char *attachment_hint_for(int r);
 /* Checks that write-back parameters are only given to an attachment with ATTACHMENT_WRITEBACK. Returns a status. */
 int attachment_check_writeback_params(struct cli *cli, const struct attachment_params *p, uint32_t flags);
 
-/* Returns the origin of a found (or with also_given, a given) parameter that would point the attachment at another
- * store, or NULL. */
+/* Checks whether a parameter would point the attachment at another store. Returns that parameter's origin, or NULL. It
+ * checks the parameters that cv has found in the environment, and with also_given those that the user has given. */
 const char *attachment_moved_by(const struct rec_attachment *m, const struct attachment_params *p, bool also_given);
 
 /* Changes an attachment's parameters, or with ATTACHMENT_CHECK in flags only tests. Prints as attachment_add() does. */
@@ -67,14 +65,14 @@ struct host_mounting {
     const char *point; /* the mount point as the user wrote it */
     const struct mount_options *options;
     bool lasts;   /* the mount outlives this command, so a local cluster remembers it */
-    pid_t server; /* mount_point_check() has found exactly this mount, with this cv-fuse; 0: none */
+    pid_t server; /* the cv-fuse that already serves exactly this mount (mount_point_check()); 0: none */
 };
 
 /* Checks in advance that the mount point is valid and that this host can mount. Writes the absolute path to out. */
 int mount_point_check(struct cli *cli, struct host_mounting *m, char *out, size_t size);
 
-/* As cli_connect(), for the option `wait`: locks the bare directory and retries until the cluster responds. point comes
- * from mount_point_check(). */
+/* As cli_connect(), for the mount option `wait`. Makes the unmounted directory refuse writes, and retries until the
+ * cluster responds. point comes from mount_point_check(). */
 int mount_await_cluster(struct cli *cli, const struct host_mounting *m, const char *point, struct curvine **ret);
 
 /* Starts cv-fuse in the background and waits until it serves. point comes from mount_point_check(). */

@@ -46,7 +46,7 @@ static int make_key_file_absolute(void)
     return setenv("CURVINE_KEY_FILE", whole, 1) < 0 ? -errno : 0;
 }
 
-/* Builds the launch (launch.h) of the mount's cv-fuse. Returns an exit status. */
+/* Builds the command line and environment for the mount's cv-fuse (launch.h). Returns an exit status. */
 static int launch_of(struct cli *cli, const struct host_mounting *m, const char *point, struct buf *ret)
 {
     char config[PATH_MAX], masters[4096], path[4096], kernel[600];
@@ -96,7 +96,7 @@ static int launch_of(struct cli *cli, const struct host_mounting *m, const char 
     return r < 0 ? cli_fail(cli, r, NULL, "mount :%s", m->path) : CLI_OK;
 }
 
-/* ---- before --------------------------------------------------------------------------------------------------------- */
+/* ---- checks before mounting -------------------------------------------------------------------------------------- */
 
 static bool is_empty(const char *dir)
 {
@@ -135,16 +135,17 @@ static int host_check(struct cli *cli)
     return CLI_OK;
 }
 
-/* Returns whether an automounter (x-systemd.automount in fstab) waits at this directory for our mount. Any access to
- * the directory then waits too. The kernel lets only the automounter's process group pass, which is ours, and must
- * be cv-fuse's. */
+/* Returns whether an automounter (x-systemd.automount in fstab) waits at this directory for our mount. The kernel then
+ * blocks every access to the directory, except from the automounter's process group. cv is in that group, and cv-fuse
+ * must stay in it. */
 static bool is_awaited(const char *point)
 {
     struct host_mount there;
     return mounts_find(point, &there) == 0 && strcmp(there.type, "autofs") == 0;
 }
 
-/* Returns whether the mount has lost its server. When a supervisor was killed, its daemon serves for another moment. */
+/* Returns whether the mount has lost its server. It checks several times, because a daemon serves for another moment
+ * after its supervisor was killed. */
 static bool is_dead(const char *point)
 {
     int r = mount_probe(point, PROBE_MS);
@@ -157,8 +158,8 @@ static bool is_dead(const char *point)
     return r == -ENOTCONN;
 }
 
-/* Checks a mount point that already has a mount. The remains of a dead cv-fuse are fine, because the next one
- * removes them. */
+/* Checks a mount point that already has a mount. A mount whose cv-fuse has died is accepted, because the new cv-fuse
+ * removes it. So is a running mount with the same command line. */
 static int check_mounted(struct cli *cli, struct host_mounting *m, const struct host_mount *there, const char *point)
 {
     struct buf launch cleanup(buf_fini) = {0};
@@ -208,9 +209,10 @@ int mount_point_check(struct cli *cli, struct host_mounting *m, char *out, size_
     return CLI_OK;
 }
 
-/* Makes the bare mount point refuse writes. cv-fuse@ covers the directory with a tmpfs. A mount unit cannot: systemd
- * takes any mount at its path for the unit, and would start the jobs that need it. So the directory itself refuses.
- * That lasts, and so covers the next boot from its first moment. */
+/* Makes the unmounted directory refuse writes, with mode 0 and the immutable flag. The service cv-fuse@ covers the
+ * directory with a tmpfs instead. A mount unit cannot do that: systemd would take any mount at its path for the unit,
+ * and start the jobs that need it. The mode and flag persist, so they also protect the directory from the first moment
+ * of the next boot. */
 static int lock_directory(const char *point)
 {
     int fd cleanup(closep) = open(point, O_RDONLY | O_DIRECTORY | O_CLOEXEC), flags = 0;
@@ -231,7 +233,7 @@ int mount_await_cluster(struct cli *cli, const struct host_mounting *m, const ch
         cli_say(cli, "cv mount: cannot make '%s' immutable: %s. Root can write to it while nothing is mounted there\n",
                 point, cv_error_text(r));
     int status;
-    /* Even a refusal may be transient: at boot, the clock may not be set yet. */
+    /* Retry even after a refusal, which may be transient: at boot, the clock may not be set yet. */
     while ((status = cli_connect(cli, ret)) != CLI_OK && status != CLI_USAGE)
         sleep(RETRY_S);
     return status;
@@ -290,7 +292,7 @@ static int start(struct cli *cli, const char *const *argv, const char *path, con
         return cli_fail(cli, r, NULL, "cv-fuse ended while it mounted :%s at '%s'", path, point);
     if (cli->form == OUT_TABLE)
         print_text(cli->command == cli_command_named("local up") ? stderr
-                                                                 /* A shell may evaluate the command's stdout. */
+                                                                 /* A shell may evaluate cv local up's stdout. */
                                                                  : stdout,
                    "mounted :%s at %s (pid %d, log %s)\n", path, point, (int)pid, log);
     return CLI_OK;
@@ -383,8 +385,8 @@ int mount_change(struct cli *cli, const struct host_mounting *m)
                         m->point);
     /* nosuid and nodev are what a FUSE mount has by default; a remount would drop them. */
     snprintf(options, sizeof(options), "remount,nosuid,nodev,%s", m->options->kernel);
-    /* -i: not by way of mount.curvine, which would come here again. Since util-linux 2.39, mount prefers fsconfig(2),
-     * by which FUSE refuses the options that it has already. */
+    /* -i keeps mount from calling mount.curvine, which would run this code again. The variable forces mount(2): since
+     * util-linux 2.39, mount prefers fsconfig(2), through which FUSE refuses the options that it already has. */
     const char *const argv[] = {"env", "LIBMOUNT_FORCE_MOUNT2=always", "mount", "-i", "-o", options, point, NULL};
     r = process_run(argv);
     return r < 0 ? cli_fail(cli, r, NULL, "change the options of '%s'", point) : CLI_OK;

@@ -172,7 +172,7 @@ static int take_option(struct mount_options *o, struct cli *cli, const struct ro
     case WAIT: o->waits = true; return 0;
     case ALLOW_OTHER: o->allow_other = true; return 0;
     case MASTERS:
-        for (char *p = value; *p; p++) /* a comma would end the option */
+        for (char *p = value; *p; p++) /* masters are separated by ';', since a comma ends the option */
             *p = *p == ';' ? ',' : *p;
         cli->masters = value;
         return *value ? 0 : -EINVAL;

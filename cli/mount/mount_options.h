@@ -13,7 +13,7 @@
 
 struct mount_options {
     bool over, allow_other;
-    bool waits;                 /* wait for the masters without a limit, and lock the bare directory until then */
+    bool waits;                 /* wait for the masters forever; the unmounted directory refuses writes meanwhile */
     bool remount;               /* change the kernel's options of an existing mount */
     char kernel[512];           /* the options for the kernel, in order: "noexec,sync" */
     char *sets[MOUNT_SETS_MAX]; /* the settings for cv-fuse: "fuse.attr_timeout_ms=2000ms" */

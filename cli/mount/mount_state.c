@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Probes a mount of this host, and describes its state (mount_state.h). */
+/* Tests whether a mount of this host responds, and describes its state (mount_state.h). */
 #include "cli/mount/mount_state.h"
 
 #include <errno.h>

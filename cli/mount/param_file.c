@@ -56,8 +56,8 @@ static int from_utf16(const struct buf *from, size_t start, bool big, struct buf
     return high ? -EILSEQ : r;
 }
 
-/* Detects the encoding from the first bytes. This works without a byte order mark, since a name begins with a
- * letter. */
+/* Converts the text to UTF-8, detecting its encoding from the first bytes. UTF-16 is recognized even without a byte
+ * order mark, since the file begins with an ASCII letter. */
 static int to_utf8(struct buf *b)
 {
     static const uint8_t utf8[] = {0xef, 0xbb, 0xbf};

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parameters on a command line: --param, --param-file, and flags such as --tier that stand for one. */
+/* Collects a store's parameters from the command line: --param, --param-file, and flags such as --tier that stand for a
+ * parameter. */
 #include <errno.h>
 
 #include "cli/cli.h"
@@ -9,7 +10,7 @@ static int add_setting(struct attachment_params *p, const struct cli *cli, const
                        char *why, size_t size)
 {
     struct buf named cleanup(buf_fini) = {0};
-    /* If a name is given twice, the first --param wins, but the last --tier. */
+    /* Of a repeated flag such as --tier, take the last value. Of repeated --param, the first one wins. */
     if (f->row->parameter && buf_printf(&named, "%s=%s", f->row->parameter, cli_value(cli, f->row->name)) < 0) {
         snprintf(why, size, "out of memory");
         return -ENOMEM;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Formats of a --param-file: our own lines, a shell's variables, AWS's profiles, the consoles' CSV and JSON. */
+/* Detects and parses the formats of a --param-file: NAME=VALUE lines, shell variables, AWS profiles, and the CSV and
+ * JSON files that cloud consoles offer for download. */
 #include <errno.h>
 #include <stdio.h>
 #include <strings.h>
@@ -13,7 +14,8 @@
 
 #define BLANKS " \t\r\n"
 
-/* Names of variables and columns, matched without case. A row without a parameter is ignored. */
+/* Maps the names of vendors' variables and CSV columns to our parameters, ignoring case. A name whose row has no
+ * parameter is skipped. */
 static const struct synonym {
     const char *theirs, *parameter;
     bool is_weak; /* another line for the same parameter takes precedence */

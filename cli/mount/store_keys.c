@@ -127,8 +127,9 @@ static int take_hub_token_file(struct attachment_params *p)
     return *token ? attachment_params_find(p, "token", token, p->profile) : 0;
 }
 
-/* Finds the token and the endpoint for hf://. The user's token is meant for the server that HF_ENDPOINT names. It
- * may grant far more access than its owner wants to share with a cluster. */
+/* Finds the token and the endpoint for hf://. If the user has given an endpoint, nothing is taken, because the user's
+ * token is meant for the server that HF_ENDPOINT names. The token is taken only if the URI or `allow` limits the
+ * repositories. It may grant far more access than its owner wants to share with a cluster. */
 static int find_for_hub(struct attachment_params *p, const char *uri)
 {
     static const struct way endpoint = {{{"HF_ENDPOINT", "endpoint"}}}, token = {{{"HF_TOKEN", "token"}}};

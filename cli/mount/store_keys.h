@@ -8,6 +8,7 @@
 /* Adds the missing credentials and settings to p. Errors: -EINVAL with the reason in why; -ENOMEM. */
 int store_keys_find(struct attachment_params *p, const char *scheme, const char *uri, char *why, size_t size);
 
-/* After the leader has failed to reach the store, adds this shell's proxy or CA if that may help. Returns whether one
- * was added. They are only a fallback, since the daemons' hosts may lack the file or have a faster route. */
+/* After the leader has failed to reach the store, adds this shell's proxy or CA file to the parameters if that may
+ * help. Returns whether it has added one. They are not tried first, since the daemons' hosts may lack the file, or
+ * reach the store faster without the proxy. */
 bool store_keys_find_way(struct attachment_params *p, const char *uri, int error, struct text reason);

@@ -15,7 +15,7 @@ static bool daemons_read_our_profiles(struct cli *cli)
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];
     char dir[LOCAL_DIR_MAX + 1];
     for (const char *const *name = variables; *name; name++)
-        if (*(getenv(*name) ?: "/") != '/') /* the daemons have another working directory */
+        if (*(getenv(*name) ?: "/") != '/') /* a relative path differs for the daemons */
             return false;
     if (!cli_is_local(cli, dir, sizeof(dir)))
         return false;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Handles temporary keys in an attachment. Keys with a session token expire within hours, and an attachment stays
- * for months. */
+/* Handles credentials with a session token when a store is attached. They expire within hours, but an attachment stays
+ * for months. So cv replaces them by their AWS profile, or warns. */
 #pragma once
 
 #include "cli/cli.h"
