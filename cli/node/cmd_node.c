@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv node drain, remove and resume: take a worker out of the cluster without losing the data written to it. */
+/* cv node drain, remove and resume take a worker out of the cluster without losing the data written to it, or bring it
+ * back. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -32,7 +33,7 @@ struct node {
     const char *name; /* the worker's name as the user typed it */
     struct rec_worker worker;
     bool is_former;     /* a restore has removed the worker */
-    struct buf records; /* the NODE records, from which a former worker borrows */
+    struct buf records; /* the NODE records; `worker` points into them if is_former */
     bool dry_run, force;
     uint64_t wait_ms;
     uint32_t lease_ms;
@@ -61,8 +62,8 @@ static bool has_name(const struct rec_worker *w, const char *name)
            (is_id(name) && strtoull(name, NULL, 16) == w->worker);
 }
 
-/* Returns whether the worker was replaced. A worker is replaced if its host was reinstalled, so that another worker
- * responds at its address. */
+/* Returns whether the worker was replaced: it is down, and another worker is up at its address, as after its host was
+ * reinstalled. */
 static bool is_replaced(const struct cluster_map *map, const struct rec_worker *w)
 {
     for (unsigned i = 0; !w->up && i < map->count; i++)
@@ -178,7 +179,8 @@ static const char *obstacle(const struct node *n, const char **ret_hint)
         *ret_hint = "start it; if its disk is lost for good, cv node remove --force gives up that data";
         return "it is down, and has written data that no other worker has";
     }
-    if (space < min(n->found.bytes, n->worker.dirty) || (!space && n->worker.up)) { /* dirty excludes holes */
+    /* The data needs at most `dirty` bytes, a figure that excludes holes. */
+    if (space < min(n->found.bytes, n->worker.dirty) || (!space && n->worker.up)) {
         *ret_hint = "add a worker first; cv fs df shows the space";
         return "the other workers have no room for its data";
     }
@@ -206,8 +208,8 @@ static int move_frozen(struct node *n)
     return CLI_FAILED;
 }
 
-/* Counts the frozen files that must move. Frozen files do not count in `left`: a drained worker keeps its cached
- * copies, and scripts wait for that field to reach 0. */
+/* Prints how many bytes of frozen files a drain would move. They are not added to the field `left`, because a drained
+ * worker keeps its cached copies, and scripts wait for that field to reach 0. */
 static int count_frozen(const struct node *n)
 {
     struct drain_frozen f;
@@ -252,7 +254,8 @@ static int drain(struct node *n)
     return CLI_FAILED;
 }
 
-/* Removes a drained worker. Readers may use a layout from before the last move until its lease ends. */
+/* Removes a drained worker. It first waits for one lease term, because readers may still use a layout from before the
+ * last move. */
 static int remove_drained(struct node *n)
 {
     for (uint32_t ms = 0; ms < n->lease_ms && n->worker.up && !interrupted(); ms += STEP_MS)
@@ -275,7 +278,8 @@ static int remove_drained(struct node *n)
     return print(n, "removed");
 }
 
-/* Deletes the record, so that a second removal fails as it does for any worker. */
+/* Deletes the record of a worker that a restore has removed. A second cv node remove then fails, as it does for any
+ * removed worker. */
 static int forget_former(const struct node *n)
 {
     uint8_t key[WORKER_KEY_BYTES];
@@ -311,7 +315,7 @@ static int change(struct node *n, enum worker_duty duty)
 static bool find_record(const struct node *n, bool of_gateway, struct buf *body, struct rec_record *ret)
 {
     struct wire_list all = {0};
-    (void)cli_record_list(n->cv, RECORD_NODE, body, &all); /* the next request fails in the same way */
+    (void)cli_record_list(n->cv, RECORD_NODE, body, &all); /* ignore an error: the next request reports it */
     rec_for_each (record, r, &all) {
         *ret = r;
         if (of_gateway

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv node evict: ends the sessions of a client that blocks others. */
+/* cv node evict ends the sessions of a client that blocks others. */
 #include <errno.h>
 #include <stdio.h>
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv node ok-to-stop and maintain. Nodes that are in maintenance count as stopped, since they may stop at any moment.
- * So do those that are slow or failing. */
+/* cv node ok-to-stop checks whether stopping some nodes would cost the quorum or make files unreadable. cv node
+ * maintain makes the same check, and then marks the nodes as being in maintenance. The check counts other nodes in
+ * maintenance as stopped, since they may stop at any moment. It does the same with slow or failing nodes. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -64,7 +65,7 @@ struct frozen_count {
     struct verdict *verdict;
 };
 
-static bool stops(struct frozen_search *s, uint64_t worker)
+static bool counts_as_stopped(struct frozen_search *s, uint64_t worker)
 {
     node_set_for_each (n, container_of(s, struct frozen_count, search)->set)
         if (n->role == NODE_WORKER && n->id == worker)
@@ -85,7 +86,7 @@ static int add_frozen(struct frozen_search *s, const struct frozen_copy *files, 
 
 static int count_frozen(const struct node_set *s, bool force, struct verdict *v)
 {
-    struct frozen_count c = {{s->cv, &s->map, NULL, stops, add_frozen}, s, v};
+    struct frozen_count c = {{s->cv, &s->map, NULL, counts_as_stopped, add_frozen}, s, v};
     const int r = frozen_search_run(&c.search);
     if (r == 0 || r == -CV_CANCELLED || !force)
         return r;
@@ -119,7 +120,7 @@ static int count_files(const struct node_set *s, struct verdict *v)
     return 0;
 }
 
-static int judge(struct node_set *s, char **names, bool force, struct verdict *ret)
+static int check_stop(struct node_set *s, char **names, bool force, struct verdict *ret)
 {
     int status = *names ? node_set_refresh(s) : cli_usage(s->cli, "which host? cv node list shows them");
     for (; status == CLI_OK && *names; names++)
@@ -183,7 +184,7 @@ int cmd_node_ok_to_stop(struct cli *cli, int argc, char **argv)
 {
     struct node_set s cleanup(node_set_fini) = {cli};
     struct verdict v = {0};
-    return judge(&s, argv, false, &v) ?: print_verdict(&s, &v);
+    return check_stop(&s, argv, false, &v) ?: print_verdict(&s, &v);
 }
 
 int cmd_node_maintain(struct cli *cli, int argc, char **argv)
@@ -194,7 +195,7 @@ int cmd_node_maintain(struct cli *cli, int argc, char **argv)
     const bool force = cli_flag(cli, "force");
     int r = -CV_CONFLICT;
     while (r == -CV_CONFLICT) {
-        int status = judge(&s, argv, force, &v);
+        int status = check_stop(&s, argv, force, &v);
         if (status != CLI_OK || (!is_ok(&v) && !force))
             return status ?: print_verdict(&s, &v);
         until_ns = s.view.leader->response.wall_ns + ms * NS_PER_MS;

@@ -20,8 +20,8 @@
 
 #define PAUSE_MS      250ull /* the pause between two polls */
 #define STEP_MS       50
-#define RETRY_MS      3000ull   /* the master stops choosing a full or dead target within seconds */
-#define STALL_MS      120000ull /* a drain gives up after this time if nothing moves, and the leader knows no reason */
+#define RETRY_MS      3000ull   /* time for the master to replace a full or dead target of a copy */
+#define STALL_MS      120000ull /* give up after this long without progress, if the leader knows no reason */
 #define REQUESTED_MAX 100u      /* the most files whose repair state one poll requests */
 #define WAITS_SHOWN   10
 
@@ -153,9 +153,9 @@ static int fail_if_unreadable(void *arg, const struct rec_drain_block *b, bool f
 
 static void report_failure(struct drain *d, const struct rec_repair_failure *f, bool is_final)
 {
-    char why[32 + ERROR_TEXT_SIZE]; /* a worker's id, and its error */
+    char why[32 + ERROR_TEXT_SIZE]; /* sized for a worker's id and its error */
     snprintf(why, sizeof(why), TEXT_FMT, TEXT_ARG(f->why));
-    for (char *c = why; *c; c++) /* a client can choose any name */
+    for (char *c = why; *c; c++) /* the text may contain a name that a client chose */
         *c = *c >= ' ' && *c <= '~' ? *c : '?';
     if (is_final)
         fail_block(d, f->inode, f->index, -(int)f->error, why);
@@ -163,7 +163,8 @@ static void report_failure(struct drain *d, const struct rec_repair_failure *f, 
         progress_note(&d->progress, "waiting for inode %" PRIu64 ": %s", f->inode, why);
 }
 
-/* Returns 1 if waiting longer is useless. The files after the requested ones are checked once these have moved. */
+/* Returns 1 if waiting longer for the drain is useless. It judges only the files in d->requested. Later files are
+ * judged once these have moved. */
 static int should_give_up(struct drain *d, uint64_t idle_ms)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -173,7 +174,7 @@ static int should_give_up(struct drain *d, uint64_t idle_ms)
     if (r < 0)
         return r;
     rec_for_each (repair_failure, f, &a.files)
-        open += f.error == ETXTBSY || f.error == CV_STALE_EPOCH; /* the file's writer has overtaken the copy */
+        open += f.error == ETXTBSY || f.error == CV_STALE_EPOCH; /* a writer keeps the copy from completing */
     bool all_held_up = a.files.count == d->requested.n / sizeof(uint64_t);
     bool is_final =
         all_held_up ? idle_ms >= (open ? d->o->wait_ms : RETRY_MS) : idle_ms >= max(d->o->wait_ms, STALL_MS);
@@ -183,7 +184,8 @@ static int should_give_up(struct drain *d, uint64_t idle_ms)
     return is_final;
 }
 
-/* Polls until the drain ends. Each poll reads all extent rows, so the pause lasts twice as long as the poll. */
+/* Polls until the drain ends. Each poll makes the master read all extent rows, so the pause between polls is at least
+ * twice as long as a poll. */
 static int watch(struct drain *d, const struct drain_count *expected)
 {
     for (uint64_t moved_ms = clock_ms();;) {
@@ -208,7 +210,7 @@ int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o
     progress_expect(&d.progress, expected->files, expected->bytes);
     progress_counted(&d.progress);
     int r = watch(&d, expected);
-    d.progress.hinted = -CV_NO_WORKER; /* no advice to start a worker that is being given up */
+    d.progress.hinted = -CV_NO_WORKER; /* suppress the advice to start this worker */
     if (r >= 0 && !o->up && d.left.sole_bytes)
         r = each_block(cv, o->worker, fail_if_unreadable, &d);
     progress_end(&d.progress);

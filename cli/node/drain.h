@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Follows a drain until no row of the master names the worker. The workers move the blocks themselves. */
+/* Monitors the drain of a worker for cv node drain and remove, until the master's metadata no longer refers to that
+ * worker. The workers move the blocks themselves. */
 #pragma once
 
 #include "cli/cli.h"
@@ -16,7 +17,7 @@ int drain_count(struct curvine *cv, uint64_t worker, struct drain_count *ret);
 struct drain_options {
     uint64_t worker;
     bool up;          /* the worker is up; otherwise only blocks that have another replica can move */
-    uint64_t wait_ms; /* how long to wait for files that are open for writing, since the last block moved */
+    uint64_t wait_ms; /* after the last block has moved, how long to wait for files that are open for writing */
 };
 
 /* Waits while blocks move, and shows progress and failures on stderr. ret_left is the data that the worker still holds.
@@ -29,11 +30,12 @@ int drain_run(struct cli *cli, struct curvine *cv, const struct drain_options *o
 int drain_give_up(struct curvine *cv, uint64_t worker, uint64_t *ret_saved);
 
 struct drain_frozen {
-    unsigned sets;  /* frozen sets that have no versions */
+    unsigned sets;  /* the number of frozen data sets that do not use object versions */
     uint64_t bytes; /* the bytes of those sets that had to move */
     uint64_t files_left, bytes_left;
 };
 
-/* Copies a draining worker's pinned files of such sets, and those that the store has lost, to other workers. dry_run
- * only counts the bytes. Errors: of the requests. */
+/* Copies frozen files from a draining worker to other workers. It covers the data sets without object versions, and
+ * there the files that are pinned, or that neither the store nor another worker has. dry_run only counts the bytes.
+ * Errors: of the requests. */
 int drain_frozen(struct cli *cli, struct curvine *cv, uint64_t worker, bool dry_run, struct drain_frozen *ret);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A drain also moves what may be the only copy of a frozen file. The new owner of each block copies it from the worker that drains. */
+/* Moves frozen files off a draining worker, where its cache may have their only copy (drain.h). The new owner of each
+ * block copies it from that worker. */
 #include "base/error.h"
 #include "base/thread_pool.h"
 #include "cli/node/drain.h"
@@ -41,7 +42,8 @@ static int fill(const struct move *m, const struct block_place *b, uint32_t firs
                                BLOCK_MS, &body);
 }
 
-/* Has the new owner copy one block. The worker may have only some chunks of a block. The others may be lost already. */
+/* Has the block's new owner copy the chunks that the draining worker has. That worker may have only some of them, and
+ * the rest may be lost already. */
 static int move_block(const struct block_place *b, void *arg)
 {
     const struct move *m = arg;

@@ -44,8 +44,8 @@ static void add(struct node_set *s, struct set_node n)
     s->nodes[s->count++] = n;
 }
 
-/* Returns whether the worker runs, but some clients cannot rely on it. */
-static bool is_useless(const struct node_set *s, uint64_t worker)
+/* Returns whether the leader reports the worker as failing, slow, or having network trouble. */
+static bool is_unreliable(const struct node_set *s, uint64_t worker)
 {
     rec_for_each (node_info, n, &s->view.leader->response.nodes)
         if (n.node == worker && (text_equal(n.state, TEXT("WORKER_FAILING")) ||
@@ -76,7 +76,7 @@ static int add_all(struct node_set *s)
                                  .sick = raft_view_disk_is_slow(m) || has_slow_master(s, m->id)});
     for (const struct rec_worker *w = s->map.workers; w < s->map.workers + s->map.count; w++)
         add(s, (struct set_node){w->worker, NODE_WORKER, w->host, w->address, w->up && !w->awaited,
-                                 .sick = w->up && is_useless(s, w->worker)});
+                                 .sick = w->up && is_unreliable(s, w->worker)});
     rec_for_each (node_info, n, listed)
         if (text_equal(n.role, TEXT("gateway")))
             add(s,
@@ -127,7 +127,8 @@ static bool is_at(const struct set_node *n, struct text host)
                       (colon && text_equal((struct text){n->address.p, (uint32_t)(colon - n->address.p)}, host)));
 }
 
-/* Returns whether the name refers to this voter's master. A master stops with the journal beside it. */
+/* Returns whether the name refers to the master beside this voter. Such a name selects the voter, since a master and
+ * its journal are stopped together. */
 static bool has_master(const struct node_set *s, const struct set_node *voter, const char *name)
 {
     const struct raft_view_member *member = raft_view_find(&s->view.voters, voter->id);
@@ -149,7 +150,8 @@ static bool has_master(const struct node_set *s, const struct set_node *voter, c
 
 uint32_t node_set_choose(struct node_set *s, const char *name)
 {
-    struct text host = {0}; /* the host's name for itself, since its nodes may have addresses in different networks */
+    /* The host name that a matching node reports; one host's nodes may have addresses in different networks. */
+    struct text host = {0};
     uint32_t count = 0;
     char id[17];
     node_set_for_each (n, s)
@@ -163,7 +165,7 @@ uint32_t node_set_choose(struct node_set *s, const char *name)
     return count;
 }
 
-static bool stays(const struct node_set *s, const struct rec_absence *a)
+static bool keeps_absence(const struct node_set *s, const struct rec_absence *a)
 {
     node_set_for_each (n, s)
         if (n->id == a->node)
@@ -183,8 +185,9 @@ static bool map_lags(const struct node_set *s, bool absent)
     return false;
 }
 
-/* Waits until the map of workers shows the maintenance. The leader copies the record to its map at its next tick,
- * and a drain chooses workers by the map. An old leader never does. */
+/* Waits until the map of workers shows the maintenance, because a drain chooses its targets by that map. The leader
+ * copies the maintenance record to the map at its next tick. A leader of an old release never does, so the wait is
+ * limited. */
 static void await_map(const struct node_set *s, bool absent)
 {
     for (const uint64_t end_ms = clock_ms() + MAP_MS; clock_ms() < end_ms && map_lags(s, absent);)
@@ -197,7 +200,7 @@ int node_set_store(const struct node_set *s, uint64_t until_ns)
     uint32_t count = 0;
     int r = buf_printf(&note, "%s", until_ns ? "maintain" : "resume");
     rec_for_each (absence, a, &s->absences)
-        if (stays(s, &a) && ++count)
+        if (keeps_absence(s, &a) && ++count)
             r = r ?: rec_absence_append(&list, &a);
     node_set_for_each (n, s) {
         if (n->chosen && until_ns && ++count)

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The voters, workers and gateways of the cluster, and the subset that a command has selected. */
+/* Lists the cluster's voters, workers and gateways, and selects some of them by name, for the commands of cv node that
+ * handle maintenance. */
 #pragma once
 
 #include "cli/rpc/cluster_view.h"
