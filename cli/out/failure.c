@@ -57,7 +57,7 @@ int failure_report(int status)
         return status;
     struct buf line cleanup(buf_fini) = {0};
     const int error = first_error;
-    fflush(stdout); /* stdout and stderr may go to one file */
+    fflush(stdout); /* flush first, since stdout and stderr may go to one file */
     flockfile(stderr);
     const bool ends_line = said_bytes && said[said_bytes - 1] == '\n';
     said[said_bytes - ends_line] = 0;
@@ -67,7 +67,7 @@ int failure_report(int status)
     r = r ?: buf_printf(&line, ", \"message\": ");
     r = r ?: json_write_text(&line, *said || !error ? said : cv_error_text(error));
     if (r == 0 && buf_printf(&line, "}\n") == 0)
-        fwrite(line.p, 1, line.n, plain); /* raw: JSON */
+        fwrite(line.p, 1, line.n, plain); /* raw: JSON is escaped already */
     funlockfile(stderr);
     return status;
 }

@@ -5,8 +5,8 @@
  *
  *      {"event": "error", "status": 1, "error": "ENOENT", "message": "cv fs stat: ..."}
  *
- * All other output stays as it is. This is not a flag, because a new global flag would make released abbreviations
- * ambiguous.
+ * All other output stays as it is. This is not a flag, because a new global flag would make abbreviations of
+ * existing flags ambiguous.
  */
 #pragma once
 
@@ -14,7 +14,8 @@
  * CURVINE_ERRORS. */
 void failure_init(void);
 
-/* Returns cv_error_name() of an error that a message reports. The first such error becomes "error". Thread-safe. */
+/* Returns the name of an error for a message, as cv_error_name() does. The first error that is passed here becomes the
+ * field "error" of the JSON line. Thread-safe. */
 const char *failure_name(int r);
 
 /* Prints the JSON line of the failure, if that was requested and status is not 0. Returns status. */

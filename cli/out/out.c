@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores tables and records as unformatted cells. A flowing table prints and frees them FLOW_ROWS rows at a time. */
+/* Stores the tables and records that commands print, as unformatted cells (out.h). A streaming table (out_flow())
+ * prints and frees its cells FLOW_ROWS rows at a time. */
 #include "cli/out/out.h"
 
 #include <assert.h>
@@ -77,7 +78,7 @@ struct out *out_free(struct out *o)
     return NULL;
 }
 
-/* ---- flowing -------------------------------------------------------------------------------------------------------------- */
+/* ---- streaming --------------------------------------------------------------------------------------------------- */
 
 void out_flow(struct out *o, FILE *to, enum out_form form, bool colour)
 {
@@ -140,7 +141,7 @@ static struct cell *add_cell(struct out *o, enum cell_kind kind, const char *tex
 {
     if (!o || o->broken)
         return NULL;
-    /* A full batch waits for the next cell, since its last cell may still get a colour. */
+    /* Print a full batch only when the next cell arrives. Until then, its last cell may still get a colour. */
     if (o->flows && o->n == FLOW_ROWS * o->n_columns)
         print_rows(o);
     if (o->n == o->capacity) {

@@ -25,7 +25,8 @@
  *
  * A failed allocation is remembered and reported by out_print(), so building needs no checks.
  *
- * A table of unknown length can flow: after out_flow(), rows are printed while others are added, in constant memory.
+ * A table of unknown length can be streamed: after out_flow(), rows are printed while others are added, in constant
+ * memory.
  * The first 1000 rows determine the column widths. A wider cell later pushes the rest of its row to the right.
  */
 #pragma once
@@ -44,7 +45,7 @@ struct out_column {
     const char *name; /* key in json; the heading is the same in capitals, '_' as ' ' */
     enum out_type type;
     bool wide;           /* the column appears only with -o wide, and in JSON and YAML */
-    const char *heading; /* the heading for people, in place of a released name */
+    const char *heading; /* the heading for people, if it differs from `name`, which scripts rely on */
 };
 
 enum out_form { OUT_TABLE, OUT_WIDE, OUT_AS_JSON, OUT_AS_YAML };
@@ -102,8 +103,8 @@ bool out_is_utf8(const char *s);
  * without memory. */
 char *out_printable(const char *s);
 
-/* Prints o. For a flowing table, prints the remainder with the arguments of out_flow(). Errors: -ENOMEM; the stream's
- * error, such as -EIO. */
+/* Prints o. For a streaming table, prints the remaining rows with the arguments that out_flow() got. Errors: -ENOMEM;
+ * the stream's error, such as -EIO. */
 int out_print(struct out *o, FILE *to, enum out_form form, bool colour);
 
 /* Formats a duration with at most two units: "1m30s", "250ms", "3d4h". Returns out, for which 32 bytes are enough. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internals of cli/out/out.h. Each file calls those below it:
+ * The cells and the output buffer behind the tables that commands print (out.h). Each file calls those below it:
  *
- *      out.c            cells, whole and flowing output
+ *      out.c            cells, and printing them at once or as a stream
  *      out_people.c     table and wide        out_scripts.c     json and yaml
  *      out_sheet.c      the output buffer
  */
@@ -34,7 +34,7 @@ struct out_sheet {
 struct out {
     const struct out_column *columns;
     uint32_t n_columns;
-    bool record, broken; /* broken: memory ran out; further cells are dropped, or columns would shift */
+    bool record, broken; /* broken: memory ran out; later cells are dropped so that columns do not shift */
     struct cell *cells;  /* row by row */
     uint32_t n, capacity;
     struct buf texts;
@@ -59,7 +59,7 @@ static inline const char *out_cell_text(const struct out *o, const struct cell *
 /* Prints a whole table with headings, or a record with its children. */
 void out_people(const struct out *o, struct out_sheet *s, enum out_form form, bool colour);
 
-/* Computes the column widths from the headings and the present rows. */
+/* Computes the column widths from the headings and the rows that are currently stored. */
 void out_people_widths(const struct out *o, int *widths);
 void out_people_headings(const struct out *o, struct out_sheet *s, enum out_form form, bool colour, const int *widths);
 void out_people_rows(const struct out *o, struct out_sheet *s, enum out_form form, bool colour, const int *widths);
@@ -68,7 +68,7 @@ void out_people_rows(const struct out *o, struct out_sheet *s, enum out_form for
 
 void out_scripts(const struct out *o, struct out_sheet *s, enum out_form form);
 
-/* Prints the present rows as elements of the top-level array. begun means that rows were printed before. */
+/* Prints the currently stored rows as elements of the top-level array. begun means that rows were printed before. */
 void out_scripts_rows(const struct out *o, struct out_sheet *s, enum out_form form, bool begun);
 void out_scripts_end(struct out_sheet *s, enum out_form form, bool begun);
 

@@ -75,7 +75,7 @@ static int plain_length(const char *s)
 }
 
 /* Writes two digits and one more character. */
-static char *two(char *p, int value, char then)
+static char *put_two_digits(char *p, int value, char then)
 {
     p[0] = (char)('0' + value / 10 % 10);
     p[1] = (char)('0' + value % 10);
@@ -93,9 +93,9 @@ static void show_time(uint64_t ns, char *out, size_t size)
         strftime(out, size, "%F %T", &tm);
         return;
     }
-    char *p = two(two(out, year / 100, '-') - 1, year, '-');
-    p = two(two(p, tm.tm_mon + 1, '-'), tm.tm_mday, ' ');
-    two(two(two(p, tm.tm_hour, ':'), tm.tm_min, ':'), tm.tm_sec, '\0');
+    char *p = put_two_digits(put_two_digits(out, year / 100, '-') - 1, year, '-');
+    p = put_two_digits(put_two_digits(p, tm.tm_mon + 1, '-'), tm.tm_mday, ' ');
+    put_two_digits(put_two_digits(put_two_digits(p, tm.tm_hour, ':'), tm.tm_min, ':'), tm.tm_sec, '\0');
 }
 
 static void show_number(uint64_t value, enum out_type type, char *out, size_t size)

@@ -168,7 +168,8 @@ static void write_json_document(const struct out *o, struct out_sheet *s, int de
 
 /* ---- yaml ----------------------------------------------------------------------------------------------------------------- */
 
-/* Returns whether a string needs no quotes in YAML, because no reader takes it for anything else. */
+/* Returns whether a string needs no quotes in YAML, because no parser would read it as a number, a boolean or
+ * syntax. */
 static bool is_plain(const char *s)
 {
     static const char *const words[] = {"true", "false", "yes", "no", "on", "off", "null", "y", "n", "nan", "inf"};

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Collects text and writes it to the stream in large pieces. After an error nothing more is written, and the error is
- * kept.
- */
+/* Buffers the output of tables, and writes it to the stream in large writes. After an error nothing more is written,
+ * and the error is kept. */
 #include <errno.h>
 
 #include "cli/out/out_internal.h"
