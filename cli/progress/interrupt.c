@@ -11,7 +11,7 @@
 #include "base/thread.h"
 #include "cli/cli.h"
 
-#define PATIENCE_US 500000 /* the time that the command gets to end by itself */
+#define PATIENCE_US 500000 /* how long the command gets to end by itself after a signal */
 #define HELD_TIMES  6
 
 static _Atomic bool held;

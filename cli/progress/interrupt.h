@@ -15,7 +15,8 @@ void interrupt_catch(void (*on_interrupt)(void *arg), void *arg);
 /* Removes the callback, when its message has been printed or is no longer true. */
 void interrupt_clear_message(void);
 
-/* A hold gives the command three more seconds to end, so that it can cancel its work in the cluster. */
+/* While `hold` is set, an interrupted command gets three more seconds to end, so that it can cancel its work in the
+ * cluster. */
 void interrupt_hold(bool hold);
 
 bool interrupted(void);

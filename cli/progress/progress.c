@@ -45,7 +45,7 @@ static uint64_t rate_now(struct progress *p, uint64_t now, uint64_t bytes)
 
 static struct progress_view view_of(struct progress *p, uint64_t now)
 {
-    /* Read the done counts before the totals, so that they never exceed the totals. */
+    /* Read the counts of finished work before the totals, so that those counts never exceed the totals. */
     struct progress_view v = {.verb = p->verb, .files = p->files, .bytes = p->bytes, .failed = p->failed};
     v.counted = p->counted;
     v.files_total = p->files_total;
@@ -137,7 +137,7 @@ static void fail_line(struct progress *p, int r, const char *path, const char *w
 
 void progress_fail(struct progress *p, int r, const char *path, const char *why)
 {
-    if (r == -ECANCELED && interrupted()) /* reported once, at the end */
+    if (r == -ECANCELED && interrupted()) /* the summary reports the interrupt */
         return;
     uint64_t before = p->failed++;
     why = why && *why ? why : cv_error_text(r);
@@ -185,7 +185,7 @@ void progress_result(struct progress *p, const char *format, ...)
 static void summary_interrupted(struct progress *p, const struct progress_view *v)
 {
     char bytes[24], total[24], took[32];
-    const char *more = v->counted ? "" : "+"; /* the totals are incomplete */
+    const char *more = v->counted ? "" : "+"; /* "+" marks incomplete totals */
     if (p->form == PROGRESS_JSON) {
         fprintf(
             p->summary_to,

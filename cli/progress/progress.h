@@ -26,7 +26,7 @@
 #include "cli/cli.h"
 
 #define PROGRESS_SAMPLES  16 /* samples of the bytes done, for the current rate: 4 s on a terminal */
-#define PROGRESS_FAILURES 20 /* failures that people get one by one; the JSON has all */
+#define PROGRESS_FAILURES 20 /* people see this many failures one by one; the JSON has all */
 
 enum progress_form {
     PROGRESS_LIVE,  /* one line that is redrawn in place */
@@ -63,7 +63,7 @@ struct progress {
     struct progress_style style;
     int hinted; /* the error whose hint was printed last: each is printed once */
     FILE *to, *summary_to;
-    const char *leaves; /* possible leftovers, printed when an interrupt ends the process at once; or NULL */
+    const char *leaves; /* what an interrupt may leave behind, printed if it ends the process at once; or NULL */
     _Atomic uint64_t files, files_total, bytes, bytes_total, failed;
     _Atomic bool counted;
     _Atomic bool unfinished; /* the work ends early, as if it were interrupted */
@@ -82,7 +82,7 @@ void progress_start(struct progress *p, struct cli *cli, const char *verb, FILE 
 void progress_expect(struct progress *p, uint64_t files, uint64_t bytes);
 void progress_counted(struct progress *p);
 void progress_add(struct progress *p, uint64_t files, uint64_t bytes);
-/* Takes back the bytes of a failed file: totals count whole files. */
+/* Subtracts the bytes of a failed file from the finished work, which counts only whole files. */
 void progress_forget(struct progress *p, uint64_t bytes);
 
 /* Reports a failed file. path is in the form that the user knows. If why is NULL, the error's text is used. */

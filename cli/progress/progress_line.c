@@ -35,7 +35,7 @@ uint64_t progress_eta_ms(const struct progress_view *v)
     return ms < ETA_MS_MAX ? (uint64_t)(ms + 0.5) : UINT64_MAX;
 }
 
-/* Returns 100 only when everything is done. */
+/* Returns the percentage that is done. It is 100 only when everything is done. */
 static unsigned percent(const struct progress_view *v)
 {
     uint64_t done = v->bytes_total ? v->bytes : v->files, total = v->bytes_total ? v->bytes_total : v->files_total;
@@ -61,7 +61,7 @@ static void size_of(char *out, size_t size, uint64_t done, uint64_t total, bool 
 
 enum { SEG_VERB, SEG_BAR, SEG_PERCENT, SEG_BYTES, SEG_FILES, SEG_RATE, SEG_ETA, SEG_FAILED, SEG_COUNT };
 
-/* The lowest rank is dropped first. */
+/* The priority of each segment. If the line is too wide, the segment with the lowest rank is dropped first. */
 static const unsigned char rank[SEG_COUNT] = {
     [SEG_BAR] = 0,  [SEG_ETA] = 2,   [SEG_FILES] = 1,  [SEG_RATE] = 3,
     [SEG_VERB] = 4, [SEG_BYTES] = 5, [SEG_FAILED] = 6, [SEG_PERCENT] = 7,
@@ -115,7 +115,7 @@ static int render_live(const struct progress_view *v, const struct progress_styl
     fill_segments(v, seg);
     unsigned used = 0;
     for (int i = 0; i < SEG_COUNT; i++)
-        used += seg[i][0] ? (unsigned)strlen(seg[i]) + 2 : 0; /* all ASCII so far */
+        used += seg[i][0] ? (unsigned)strlen(seg[i]) + 2 : 0; /* ASCII, so bytes are columns */
     used -= 2;
     while (used > style->width) {
         int least = -1;
