@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv quota set, get and remove. */
+/* cv quota set, get and remove manage the limits on the bytes and files below a directory. */
 #include <string.h>
 
 #include "cli/quota/quota.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv quota check: walks each tree, and compares its sums with those of the quota. */
+/* cv quota check walks the tree of each quota, and compares the sums with the quota's counters. */
 #include <errno.h>
 #include <search.h>
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 #include "client/tree/tree_walk.h"
 #include "wire/meta_flags.h"
 
-#define TRIES 3 /* a comparison is repeated, since the first listing itself may bring names from a store */
+#define TRIES 3 /* tries of a comparison, since the first walk itself may import names from a store */
 
 enum verdict { SAME, DIFFERS, IN_USE, REPAIRED };
 
@@ -54,7 +54,7 @@ static int compare(const struct quota_command *c, struct rec_quota *quota, struc
 {
     char where[PATH_MAX + 256], top[PATH_MAX + 2];
     struct msg_quota_get_response before, after;
-    snprintf(top, sizeof(top), "%s/.", c->path); /* the path's last name may be a symlink */
+    snprintf(top, sizeof(top), "%s/.", c->path); /* "/." follows a symlink at the path's end */
     *ret = IN_USE;
     for (int tries = 0; *ret == IN_USE && tries < TRIES; tries++) {
         int status = quota_wait(c, true, &before);
@@ -118,7 +118,7 @@ int cmd_quota_check(struct cli *cli, int argc, char **argv)
         return status;
     struct out *o = cli_flow(cli, columns, array_size(columns));
     for (size_t i = l.count;
-         status == CLI_OK && i-- && out_error(o) == 0;) { /* inner ones first: outer sums include them */
+         status == CLI_OK && i-- && out_error(o) == 0;) { /* inner quotas first: outer sums include them */
         snprintf(c.path, sizeof(c.path), "%s", l.all[i].path);
         c.inode = l.all[i].quota.directory;
         status = check(&c, repair, o, &differs);

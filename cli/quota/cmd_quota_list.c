@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv quota list. The master knows a quota by its directory's inode. Paths are found here, with one listing of each directory above. */
+/* cv quota list prints the quotas at and below a directory. The master knows a quota only by its directory's inode. So
+ * this file finds the paths, by listing each ancestor directory once. */
 #include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -44,9 +45,9 @@ static struct directory *find(const struct finder *f, uint64_t inode)
     return l ? container_of(l, struct directory, link) : NULL;
 }
 
-/* Records the directory and its ancestors, up to the command's directory. If above is 0, the parent is requested from
- * the master. A removed directory ends the chain. */
-static int want(struct finder *f, uint64_t inode, uint64_t above)
+/* Records a directory and its ancestors up to the command's directory, so that their names can be found later. `above`
+ * is the parent's inode, or 0 to request it from the master. A removed directory ends the chain. */
+static int add_with_ancestors(struct finder *f, uint64_t inode, uint64_t above)
 {
     for (; inode && !find(f, inode); inode = above, above = 0) {
         struct buf body cleanup(buf_fini) = {0};
@@ -90,8 +91,8 @@ static int name_those_in(struct finder *f, struct directory *dir)
     return 0;
 }
 
-/* Builds a directory's path. One that has moved during the listing, or whose name the caller may not read, shows as
- * its inode. */
+/* Builds a directory's path. A directory that has moved during the listing, or whose name the caller may not read,
+ * appears as its inode number. */
 static int path_of(struct finder *f, uint64_t inode, char **ret)
 {
     struct buf path cleanup(buf_fini) = {0};
@@ -128,7 +129,7 @@ static int load_page(struct finder *f, uint64_t *from, struct quota_list *l)
     *from = a.next;
     rec_for_each (quota, q, &a.quotas) {
         l->all[l->count++] = (struct quota_entry){.quota = q};
-        if ((r = want(f, q.directory, q.above)) < 0)
+        if ((r = add_with_ancestors(f, q.directory, q.above)) < 0)
             return r;
     }
     return 0;

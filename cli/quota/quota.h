@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The files of cv quota:
+ * cv quota sets, lists and checks the limits on the bytes and files below a directory. Its files are:
  *
  *      cmd_quota.c    set, get, remove       cmd_quota_list.c    list       cmd_quota_check.c    check
  *      quota.c        shared helpers
@@ -28,7 +28,7 @@ void quota_fini(struct quota_command *c);
 int quota_query(const struct quota_command *c, uint64_t directory,
                 struct msg_quota_get_response *ret); /* returns 0 or an error */
 int quota_change(const struct quota_command *c, uint32_t flags, uint64_t bytes_limit, uint64_t files_limit);
-/* Polls until the tree is counted, or with `all`, until all trees are. */
+/* Polls until the master has finished counting the usage of the quota's tree, or with `all`, of all trees. */
 int quota_wait(const struct quota_command *c, bool all, struct msg_quota_get_response *ret);
 int quota_fail(const struct quota_command *c, int r, const char *what);
 
