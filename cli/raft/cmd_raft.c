@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv raft status, transfer, snapshot and wait-caught-up. The status shows the members and their state, with advice for
- * each problem.
- */
+/* cv raft status, transfer, snapshot and wait-caught-up inspect and steer the journals' Raft group. The status shows
+ * the members and their state, with advice for each problem. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,7 +15,7 @@
 #include "cli/rpc/connect.h"
 
 #define POLL_MS     10000
-#define SETTLE_MS   1500 /* within this time every member has responded to a new leader */
+#define SETTLE_MS   1500 /* the time within which every member responds to a new leader */
 #define AGAIN_MS    100
 #define CHANGE_MS   30000
 #define CATCH_UP_MS 600000
@@ -112,7 +110,7 @@ static void check_member(struct findings *f, const struct raft_view *v, const st
     }
 }
 
-/* There is no leader. Reports which voters are missing, if that is known. */
+/* Reports that there is no leader, and which voters are missing, if that is known. */
 static void report_leaderless(struct findings *f, const struct raft_view *v)
 {
     uint32_t voters = raft_view_voters(v, false), there = 0;
@@ -197,7 +195,7 @@ static int poll_until_settled(struct cluster_view *v, uint64_t deadline_ns)
 }
 
 /* Describes how many more voters the cluster can lose. */
-static void survives(const struct raft_view *v, char *out, size_t size)
+static void describe_tolerance(const struct raft_view *v, char *out, size_t size)
 {
     uint32_t voters = raft_view_voters(v, false), there = 0;
     for (uint32_t i = 0; i < v->count; i++)
@@ -250,7 +248,7 @@ static struct out *status_record(const struct raft_view *v, const struct finding
     out_number(o, v->commit);
     out_number(o, v->last);
     out_number(o, voters);
-    survives(v, text, sizeof(text));
+    describe_tolerance(v, text, sizeof(text));
     out_text(o, text);
     out_number(o, v->conf_index);
     return o;
@@ -305,7 +303,7 @@ int cmd_raft_transfer(struct cli *cli, int argc, char **argv)
     if (!m->voter || m->journal_only)
         return cli_fail(cli, -EPERM, "cv raft status lists the members", "%s cannot lead: it is %s", argv[0],
                         m->voter ? "journal-only" : "a learner");
-    if (raft_view_silent(&c.view.voters, m)) /* the attempt would only pause the service */
+    if (raft_view_silent(&c.view.voters, m)) /* a transfer to it would fail, and pause the service */
         return cli_fail(cli, -CV_UNREACHABLE, "see why: cv raft status",
                         "%s cannot lead: it does not answer the leader%s%s", argv[0], *m->reason ? ": " : "",
                         m->reason);
@@ -349,7 +347,8 @@ int cmd_raft_snapshot(struct cli *cli, int argc, char **argv)
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("snapshot")};
     for (uint32_t i = 0; i < c.view.known; i++) {
         const struct master_says *master = &c.view.list[i];
-        /* The error of the last poll, since a silent master would use up the whole deadline. */
+        /* Skip a master that has failed the last poll, and report that error. A request to it could use up the whole
+         * deadline. */
         int r = master->journal.error;
         if (r < 0 && !master->configured)
             continue;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv raft add, promote, demote, remove, replace, set-addr: change which members vote. */
+/* cv raft add, promote, demote, remove, replace and set-addr change the members of the journals' Raft group. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,20 +20,20 @@
 #define STARTING_MS 3000
 
 /* The flags that these commands share. */
-struct wanted {
+struct change_request {
     struct raft_change change;
     bool journal_only, learner, force;
     const char *clients, *node;
     char on_timeout[200];
 };
 
-static void wanted_end(struct wanted *w)
+static void change_request_end(struct change_request *w)
 {
     raft_change_end(&w->change);
 }
 
 /* Reads the flags, and checks for count arguments. `which` is the message if some are missing. */
-static int read_wanted(struct cli *cli, struct wanted *w, int argc, int count, const char *which)
+static int read_request(struct cli *cli, struct change_request *w, int argc, int count, const char *which)
 {
     w->change.dry_run = cli_flag(cli, "dry-run");
     w->journal_only = cli_flag(cli, "journal-only");
@@ -56,8 +56,9 @@ static int check_address(struct cli *cli, const char *address)
     return CLI_OK;
 }
 
-/* Finds the address where the master beside that journal serves clients. */
-static void clients_of(const struct wanted *w, const char *address, char *out, size_t size)
+/* Formats the client address of the master beside the journal at `address`. That is --clients, or else the journal's
+ * host with the default port. It is "" for a journal-only member. */
+static void clients_of(const struct change_request *w, const char *address, char *out, size_t size)
 {
     if (w->journal_only)
         snprintf(out, size, "%s", "");
@@ -67,9 +68,9 @@ static void clients_of(const struct wanted *w, const char *address, char *out, s
         snprintf(out, size, "%.*s:%d", (int)(strrchr(address, ':') - address), address, MASTER_PORT);
 }
 
-/* ---- identifying a journal: the leader's journal contacts its address -------------------------------------------- */
+/* ---- finding a new journal's node id: the leader's journal contacts its address ---------------------------------- */
 
-static int identify(struct wanted *w, const char *address, uint64_t *ret)
+static int identify(struct change_request *w, const char *address, uint64_t *ret)
 {
     struct raft_change *c = &w->change;
     struct cli *cli = c->cli;
@@ -126,7 +127,7 @@ static int check_reached(struct cli *cli, const char *address)
 }
 
 /* Plans the steps that make the journal at address a member, and then a voter. */
-static int plan_add(struct wanted *w, const char *address)
+static int plan_add(struct change_request *w, const char *address)
 {
     struct raft_change *c = &w->change;
     uint64_t node;
@@ -161,13 +162,13 @@ static int plan_add(struct wanted *w, const char *address)
 
 /* Plans the steps that demote or remove a member. A change that the leader's journal would refuse is refused here,
  * before any step such as a leadership transfer. */
-static int plan_remove(struct wanted *w, uint64_t node, enum raft_step_kind kind)
+static int plan_remove(struct change_request *w, uint64_t node, enum raft_step_kind kind)
 {
     struct raft_change *c = &w->change;
     const struct raft_view_member *m = raft_view_find(&c->view.voters, node);
     uint32_t full = raft_view_voters(&c->view.voters, true);
     const struct raft_view_member *other = c->count ? raft_view_find(&c->view.voters, c->steps[0].node) : NULL;
-    /* Counts the member's replacement. */
+    /* 1 if earlier steps of this command add a full voter, as in cv raft replace. */
     uint32_t added = c->count && !w->journal_only && !w->learner && !(other && other->voter);
     if (m && m->voter && !m->journal_only && full + added == 1)
         return cli_fail(c->cli, -EPERM, "cv raft add HOST:PORT first",
@@ -176,13 +177,14 @@ static int plan_remove(struct wanted *w, uint64_t node, enum raft_step_kind kind
         return cli_fail(c->cli, -EPERM, "cv raft add HOST:PORT first, or use --force",
                         "%s is one of two full voters: if the other is lost, everything is lost", m->address);
     if (c->view.voters.leader == node && m && full > 1)
-        raft_change_step(c, STEP_HAND_OVER, node); /* hand over the leadership first, to avoid an election */
+        raft_change_step(c, STEP_HAND_OVER, node); /* transfer the leadership first, to avoid an election */
     raft_change_step(c, kind, node)->flags = w->force ? LINK_ADMIN_FORCE : 0;
     return CLI_OK;
 }
 
-/* Resolves an argument to a member. With gone_is_fine, a name of no member gives CLI_OK, and *ret may be 0. */
-static int name_member(struct wanted *w, const char *name, bool gone_is_fine, uint64_t *ret)
+/* Resolves an argument to a member's id. With gone_is_fine, an id or address of no member also gives CLI_OK, and *ret
+ * may then be 0. */
+static int name_member(struct change_request *w, const char *name, bool gone_is_fine, uint64_t *ret)
 {
     const struct raft_view_member *m;
     int r = raft_view_resolve(&w->change.view.voters, name, &m, ret);
@@ -193,7 +195,7 @@ static int name_member(struct wanted *w, const char *name, bool gone_is_fine, ui
 
 /* Runs the change, and checks the member's client address. Clients are redirected to the leader's client address. So
  * a wrong one is reported now, while it is easy to correct, rather than when that member leads. */
-static int run_and_check(struct wanted *w, const struct raft_step *s)
+static int run_and_check(struct change_request *w, const struct raft_step *s)
 {
     struct raft_change *c = &w->change;
     char node[17];
@@ -217,8 +219,8 @@ static int run_and_check(struct wanted *w, const struct raft_step *s)
 
 int cmd_raft_add(struct cli *cli, int argc, char **argv)
 {
-    struct wanted w cleanup(wanted_end) = {.force = false};
-    int status = read_wanted(cli, &w, argc, 1, "the address of which journal?");
+    struct change_request w cleanup(change_request_end) = {.force = false};
+    int status = read_request(cli, &w, argc, 1, "the address of which journal?");
     if (status != CLI_OK)
         return status;
     const char *address = argv[0];
@@ -229,8 +231,8 @@ int cmd_raft_add(struct cli *cli, int argc, char **argv)
         status = plan_add(&w, address);
     if (status != CLI_OK)
         return status;
-    /* Another id at a member's address means that the machine came back empty. Two members must not share an
-     * address. */
+    /* Refuse an address that a member with another id already has, since two members must not share one. That member's
+     * machine has come back with an empty log. */
     for (uint32_t i = 0; i < w.change.view.voters.count; i++) {
         const struct raft_view_member *m = &w.change.view.voters.members[i];
         char old[17], now[17], hint[100];
@@ -245,8 +247,8 @@ int cmd_raft_add(struct cli *cli, int argc, char **argv)
 
 int cmd_raft_replace(struct cli *cli, int argc, char **argv)
 {
-    struct wanted w cleanup(wanted_end) = {.force = false};
-    int status = read_wanted(cli, &w, argc, 2, "which member, and the address of the journal in its place?");
+    struct change_request w cleanup(change_request_end) = {.force = false};
+    int status = read_request(cli, &w, argc, 2, "which member, and the address of the journal in its place?");
     if (status != CLI_OK)
         return status;
     char **names = argv;
@@ -258,7 +260,7 @@ int cmd_raft_replace(struct cli *cli, int argc, char **argv)
         status = name_member(&w, names[0], true, &old);
     const struct raft_view_member *m = status == CLI_OK ? raft_view_find(&w.change.view.voters, old) : NULL;
     if (m && m->journal_only)
-        w.journal_only = true; /* the replacement gets the same kind of vote */
+        w.journal_only = true; /* a journal-only member is replaced by a journal-only one */
     if (status == CLI_OK)
         status = plan_add(&w, names[1]);
     if (status != CLI_OK)
@@ -274,9 +276,9 @@ int cmd_raft_replace(struct cli *cli, int argc, char **argv)
 /* Promotes, demotes or removes one member. */
 static int change_one(struct cli *cli, int argc, char **argv, enum raft_step_kind kind)
 {
-    struct wanted w cleanup(wanted_end) = {.force = false};
+    struct change_request w cleanup(change_request_end) = {.force = false};
     uint64_t node = 0;
-    int status = read_wanted(cli, &w, argc, 1, "which member?");
+    int status = read_request(cli, &w, argc, 1, "which member?");
     if (status != CLI_OK)
         return status;
     status = raft_change_begin(&w.change, cli, kind == STEP_PROMOTE ? CATCH_UP_MS : CHANGE_MS);
@@ -310,7 +312,7 @@ int cmd_raft_remove(struct cli *cli, int argc, char **argv)
     return change_one(cli, argc, argv, STEP_REMOVE);
 }
 
-/* Updates the client address: a master that had the host name of its journal gets the new one, too. */
+/* When a journal moves to another host name, moves its master's client address too, if both had the same host name. */
 static void follow_journal(const struct raft_view_member *m, struct raft_step *s)
 {
     const char *port = m ? strrchr(m->client_address, ':') : NULL;
@@ -322,9 +324,9 @@ static void follow_journal(const struct raft_view_member *m, struct raft_step *s
 
 int cmd_raft_set_addr(struct cli *cli, int argc, char **argv)
 {
-    struct wanted w cleanup(wanted_end) = {.force = false};
+    struct change_request w cleanup(change_request_end) = {.force = false};
     uint64_t node = 0;
-    int status = read_wanted(cli, &w, argc, 2, "which member, and its address?");
+    int status = read_request(cli, &w, argc, 2, "which member, and its address?");
     if (status != CLI_OK)
         return status;
     char **names = argv;

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv raft compare: compares the logs of running journals. It requests each journal's digest of a range of entries
- * (journal/driver/journal_digest.h), piece by piece. Where the digests differ, a binary search finds the first
- * different entry. One journal forwards all requests, so journals without a master are included.
- */
+/* cv raft compare checks that the logs of the running journals are equal. It splits the logs into ranges ("pieces"),
+ * and requests each journal's digest of each range (journal/driver/journal_digest.h). Where the digests differ, a
+ * binary search finds the first different entry. One journal forwards all requests, so journals without a master are
+ * included. */
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
@@ -27,7 +26,7 @@ struct copy {
     const struct raft_view_member *member;
     char reason[300];     /* why the log is not compared, or "" */
     uint64_t first, last; /* the entries that the member has and knows to be committed */
-    bool takes_part;      /* the log takes part in the current piece; the fields below have its response */
+    bool takes_part;      /* the log has the current range; the fields below have its response */
     uint64_t covered, damaged;
     char digest[20], before[20];
 };
@@ -96,7 +95,7 @@ static uint32_t query_all(struct compare *c, uint64_t from, uint64_t to)
         struct copy *k = &c->copies[i];
         k->takes_part = has(k, from) && has(k, to) && request_digest(c, k, from, to) == 0;
         if (!k->takes_part && *k->reason && k->first > from)
-            k->reason[0] = '\0'; /* the log was just truncated, and rejoins at a later piece */
+            k->reason[0] = '\0'; /* just truncated: the log is compared again in a later range */
         n += k->takes_part;
     }
     return n;
@@ -135,7 +134,7 @@ static bool all_before_same(const struct compare *c)
     return true;
 }
 
-/* Finds the first entry in from..to that differs. The copies are left with the responses for that entry alone. */
+/* Finds the first entry in from..to that differs. Afterwards, c->copies have the responses for that entry alone. */
 static void find_first(struct compare *c, uint64_t from, uint64_t to)
 {
     const uint64_t low = from + search_first(i, to - from, (query_all(c, from, from + i), !all_same(c)));
@@ -143,9 +142,9 @@ static void find_first(struct compare *c, uint64_t from, uint64_t to)
     query_all(c, low, low);
 }
 
-/* Returns the end of the piece that begins at from, which all logs with that entry reach. Returns 0 if fewer than two
- * logs have it. *ret_next is the start of the next piece. */
-static uint64_t piece(const struct compare *c, uint64_t from, uint64_t *ret_next)
+/* Chooses the next range to compare, which begins at `from`. Returns its last entry, which every log that has `from`
+ * also has. Returns 0 if fewer than two logs have `from`. *ret_next is the start of the following range. */
+static uint64_t next_range(const struct compare *c, uint64_t from, uint64_t *ret_next)
 {
     uint64_t end = min(c->to, from + PIECE - 1), later = UINT64_MAX;
     uint32_t n = 0;
@@ -166,7 +165,7 @@ static void compare_all(struct compare *c)
 {
     uint64_t next, end;
     for (uint64_t at = c->from; at <= c->to && clock_ns() < c->deadline_ns; at = next) {
-        end = piece(c, at, &next);
+        end = next_range(c, at, &next);
         if (!end && next > c->to)
             return;
         if (!end || query_all(c, at, end) < 2)
@@ -194,7 +193,7 @@ static bool agrees(const struct compare *c, const struct copy *a, const struct c
 }
 
 /* Counts the logs of the last query that agree with this one, including itself. */
-static uint32_t companions(const struct compare *c, const struct copy *k)
+static uint32_t count_agreeing(const struct compare *c, const struct copy *k)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < c->count; i++)
@@ -210,8 +209,8 @@ static uint32_t count_participants(const struct compare *c)
     return n;
 }
 
-/* Returns the verdict on one copy. The majority of the compared logs is right, since a minority cannot commit an
- * entry. */
+/* Returns the verdict on one member's log. The majority of the compared logs counts as right, since a minority cannot
+ * commit an entry. */
 static const char *verdict(const struct compare *c, const struct copy *k)
 {
     if (*k->reason)
@@ -222,7 +221,7 @@ static const char *verdict(const struct compare *c, const struct copy *k)
         return "does not have it";
     if (k->damaged)
         return "DAMAGED";
-    return 2 * companions(c, k) > count_participants(c) ? "as most" : "DIFFERS";
+    return 2 * count_agreeing(c, k) > count_participants(c) ? "as most" : "DIFFERS";
 }
 
 static struct out *nodes_table(const struct compare *c)

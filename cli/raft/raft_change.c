@@ -18,7 +18,7 @@
 #define PAUSE_MAX_MS   300
 #define NO_MAJORITY_MS 5000 /* after this time without a majority, waiting longer is useless */
 #define SAY_MS         1000
-#define NOW_MS         500 /* a member that is silent for longer may be gone, however current its log was */
+#define NOW_MS         500 /* a member that is silent for longer may be dead, even if its log was current */
 
 struct raft_step *raft_change_step(struct raft_change *c, enum raft_step_kind kind, uint64_t node)
 {
@@ -29,8 +29,8 @@ struct raft_step *raft_change_step(struct raft_change *c, enum raft_step_kind ki
 
 /* ---- the state of a step ----------------------------------------------------------------------------------------- */
 
-/* Returns whether the member is alive. To the leader, a member that has just died still has every entry. So only a
- * response after the step began counts. */
+/* Returns whether the member is alive. Only a response to the leader after the step began counts, because a member that
+ * has just died still appears to have every entry. */
 static bool is_in_contact(const struct raft_view *v, const struct raft_step *s, const struct raft_view_member *m)
 {
     uint64_t since_ms = s->begun_ns ? (v->checked_ns - min(s->begun_ns, v->checked_ns)) / NS_PER_MS : NOW_MS;
@@ -141,7 +141,7 @@ static int send_to_journal(struct raft_change *c, const struct raft_step *s, str
     case -CV_NOT_LEADER:
     case -EBUSY:
     case -EAGAIN:
-    case -EEXIST: /* the view was stale */
+    case -EEXIST: /* our copy of the configuration was stale */
     case -ENOENT:
     case -CV_BUSY:
     case -CV_CLOSED:

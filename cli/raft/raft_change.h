@@ -52,7 +52,8 @@ struct raft_step *raft_change_step(struct raft_change *c, enum raft_step_kind ki
 int raft_change_begin(struct raft_change *c, struct cli *cli, uint64_t timeout_ms);
 void raft_change_end(struct raft_change *c);
 
-/* Runs all steps and prints the configuration before and after. Reports failures, and returns the exit status. */
+/* Runs all steps, and prints the Raft configuration before and after them. Reports failures, and returns the exit
+ * status. */
 int raft_change_run(struct raft_change *c);
 
 /* Builds a table of the members, with their status or only with their configuration. */
