@@ -9,5 +9,6 @@ int backup_plan_get(struct curvine *cv, struct buf *body, struct rec_backup_plan
 /* Stores the schedule. The leader encrypts its secrets first. */
 int backup_plan_put(struct curvine *cv, struct rec_backup_plan plan, uint64_t if_revision, uint64_t *ret_revision);
 int backup_plan_delete(struct curvine *cv);
-/* Encrypts the plan again with the newest cluster key. The next backup then follows at once, and needs no older key. */
+/* Encrypts the schedule's secrets again with the newest cluster key. The leader then makes a backup at once, which
+ * needs no older key. */
 int backup_plan_encrypt(struct curvine *cv);

@@ -56,7 +56,7 @@ static bool is_ahead(const struct master_says *a, const struct master_says *b)
                                                               : a->response.term > b->response.term;
 }
 
-static void understand(struct cluster_view *m)
+static void parse_status(struct cluster_view *m)
 {
     m->responses = 0;
     m->leader = NULL;
@@ -100,7 +100,7 @@ static void query_once(struct cluster_view *v, uint32_t timeout_ms)
         m->body = q->body;
     }
     v->took_ns = clock_ns() - began_ns;
-    understand(v);
+    parse_status(v);
 }
 
 uint32_t cluster_view_add(struct cluster_view *v, const char *address)
@@ -136,7 +136,8 @@ int cluster_view_glance(struct cli *cli, struct cluster_view *v)
     return status;
 }
 
-/* Returns whether all masters use unix sockets of this host, as with cv local. Only their owner would restart them. */
+/* Returns whether all masters use unix sockets of this host, as with cv local. Only their owner would restart such
+ * masters, so cv does not wait for stopped ones. */
 static bool is_here(const struct cluster_view *m)
 {
     uint32_t n = 0;
@@ -181,7 +182,8 @@ void cluster_view_widen(struct cli *cli, struct cluster_view *v)
 
 bool cluster_view_serves(const struct cluster_view *v)
 {
-    struct rec_node_info self; /* a problem with the leader's disk hides its state */
+    /* A leader with a disk problem reports that in `detail` in place of its state, and still counts as serving. */
+    struct rec_node_info self;
     return v->leader && master_self(v->leader, &self) && (text_equal(self.state, TEXT("leading")) || self.detail.n);
 }
 

@@ -14,12 +14,12 @@
 #include "wire/message.h"
 
 #define MASTERS_MAX 32
-/* A restarting daemon is back within this time. If no master listens for longer, waiting is useless. */
+/* The time within which a restarting daemon listens again. If no master listens for this long, cv stops waiting. */
 #define MASTERS_ABSENT_MS 2000
 
 struct master_says {
     char address[256];
-    bool configured;  /* the configuration names this master; otherwise a voter has named it */
+    bool configured;  /* the configuration lists this master; otherwise cv has learned it from a journal */
     int error;        /* 0, or why the master did not respond */
     char reason[160]; /* details of the error, or "" */
     bool absent;      /* no process listens at the address */
@@ -38,7 +38,7 @@ struct master_says {
 struct cluster_view {
     struct master_says list[MASTERS_MAX];
     uint32_t count, responses;        /* the first `count` masters are polled for their status */
-    uint32_t known;                   /* count, plus the masters that only voters have named */
+    uint32_t known;                   /* count, plus the masters that cv has learned from the journals */
     uint64_t took_ns;                 /* the duration of the last poll */
     const struct master_says *leader; /* NULL: no master claims to lead */
     /* A second leader, in an incarnation of the cluster that the leader's has superseded; or NULL. */
@@ -55,14 +55,14 @@ int cluster_view_open(struct cli *cli, struct cluster_view *v);
 int cluster_view_poll(struct cli *cli, uint32_t patience_ms, struct cluster_view *v);
 /* Opens the view and polls once, for half a second at most. */
 int cluster_view_glance(struct cli *cli, struct cluster_view *v);
-/* Polls again, including the masters that the voters have named. */
+/* Polls again, including the masters that the configuration lacks and that cv has learned from the journals. */
 void cluster_view_widen(struct cli *cli, struct cluster_view *v);
 void cluster_view_fini(struct cluster_view *v);
 
 /* Returns true if no process listens at any address: the cluster is stopped, rather than slow or without a leader. */
 bool cluster_view_absent(const struct cluster_view *v);
 
-/* Returns true if the leader has taken over, so that its list of workers is complete. */
+/* Returns true if the leader has finished taking over, so that its list of workers is complete. */
 bool cluster_view_serves(const struct cluster_view *v);
 
 /* Sends the leader a request that needs no session, and waits a second at most. *body gets the response. Errors:
@@ -80,8 +80,8 @@ uint32_t cluster_view_add(struct cluster_view *v, const char *address);
 
 /* ---- voters; these need an open view ----------------------------------------------------------------------------- */
 
-/* Polls all known journals for their status, and then those that they name. Returns 0 if any responded, else the first
- * master's error, such as -CV_UNREACHABLE. */
+/* Polls all known journals for their status, and then the further members that their responses list. Returns 0 if any
+ * responded, else the first master's error, such as -CV_UNREACHABLE. */
 int cluster_view_poll_voters(struct cluster_view *v, uint64_t deadline_ns);
 /* Reports a failure of cluster_view_poll_voters(). Returns the exit status. */
 int cluster_view_fail_voters(struct cli *cli, const struct cluster_view *v, int r);

@@ -19,7 +19,7 @@
 #define ONE_MS    3000 /* the timeout for the status of one master */
 #define GRACE_MS  700  /* the wait for the other masters, once the leader has responded */
 #define POLL_US   1000
-#define SILENT_MS 3000 /* a member counts as down after this silence; a pause of the machine is shorter */
+#define SILENT_MS 3000 /* a member counts as down after this silence, which outlasts a short pause of its machine */
 
 char *raft_node_text(uint64_t node, char out[17])
 {
@@ -176,7 +176,7 @@ static void take_peers(struct raft_view *v, const json_t *status)
         to->snapshot_index = number(p, "snapshot_index");
         to->caught_up = truth(p, "caught_up");
         to->can_lead = truth(p, "can_lead");
-        /* The member's own response overrides this. */
+        /* This is the leader's figure. The member's own response overwrites it later. */
         to->disk_wait_ms = raft_view_silent(v, to) ? 0 : number(p, "disk_wait_ms");
     }
     json_array_foreach(json_object_get(json_object_get(status, "transport"), "peers"), i, p)
@@ -198,7 +198,7 @@ static void take_leader(struct raft_view *v, const json_t *status)
     v->warnings = (uint32_t)number(status, "warnings");
     take_peers(v, status);
     if (!self)
-        return; /* the leader is being removed */
+        return; /* a leader that is removing itself is no member */
     self->followed = self->caught_up = true;
     self->match = v->last;
     self->flushed = number(status, "flushed");
@@ -206,19 +206,19 @@ static void take_leader(struct raft_view *v, const json_t *status)
     self->can_lead = !self->journal_only;
 }
 
-/* Returns the incarnation that a journal's status represents. An empty log only has the number that it was given, so
- * it represents no incarnation. */
-static uint64_t speaks_for(const json_t *status)
+/* Returns the incarnation of a journal's log, or 0 if the log is empty. An empty log has only the number that it was
+ * given, which says nothing about the cluster. */
+static uint64_t incarnation_of(const json_t *status)
 {
     return number(status, "conf_index") ? number(status, "incarnation") : 0;
 }
 
-/* Ranks two statuses. The later incarnation wins, then a leader. Between leaders the later term wins, and between
- * others the later configuration. */
-static bool counts_more(const json_t *a, const json_t *b)
+/* Returns whether journal status a is more authoritative than b. The later incarnation wins, then a leader. Between
+ * leaders the later term wins, and between others the later configuration. */
+static bool outranks(const json_t *a, const json_t *b)
 {
-    if (speaks_for(a) != speaks_for(b))
-        return speaks_for(a) > speaks_for(b);
+    if (incarnation_of(a) != incarnation_of(b))
+        return incarnation_of(a) > incarnation_of(b);
     const char *ra = json_string_value(json_object_get(a, "role")), *rb = json_string_value(json_object_get(b, "role"));
     bool la = ra && strcmp(ra, "leader") == 0, lb = rb && strcmp(rb, "leader") == 0;
     if (la != lb)
@@ -238,7 +238,7 @@ static void take_all(struct raft_view *v, json_t *const *said, uint32_t n)
         if (!said[i])
             continue;
         v->term = max(v->term, number(said[i], "term"));
-        if (best && !counts_more(said[i], best))
+        if (best && !outranks(said[i], best))
             continue;
         best = said[i];
         v->leader_master = i;
@@ -277,7 +277,8 @@ static bool is_leader(const json_t *status)
 }
 
 /* Polls masters from..to in parallel. The leader's response is enough, so the others get only a short grace period
- * after it. A stopped process keeps its connections open and never responds. */
+ * after it. Otherwise a suspended process, which keeps its connections open and never responds, would use up the whole
+ * timeout. */
 static uint32_t query_some(struct cluster_view *v, uint32_t from, uint32_t to, uint64_t deadline_ns, json_t **said)
 {
     struct question questions[MASTERS_MAX];

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The voters in a view of the cluster (cluster_view.h). The leader's status takes precedence, and the other journals'
- * fill in the rest. The journals respond in JSON, which is parsed into the structs below.
- */
+/* The state of the journals' Raft group, as cv shows it in a view of the cluster (cluster_view.h). The leader's status
+ * takes precedence, and the other journals' fill in the rest. The journals respond in JSON, which is parsed into the
+ * structs below. */
 #pragma once
 
 #include "cli/cli.h"

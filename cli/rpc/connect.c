@@ -61,7 +61,7 @@ static int fail_connect(struct cli *cli, int r, const char *named, const struct 
     if (m->responses && !m->leader)
         return cli_fail(cli, -CV_UNREACHABLE, cli_leaderless_hint(cli),
                         "there is no leader, though %u of %u masters answer", m->responses, m->count);
-    if (m->leader) { /* the leader serves requests without a log entry, but a session needs one */
+    if (m->leader) { /* a leader that cannot write its log still responds, but opens no session */
         cli_fail(cli, -CV_DEADLINE, "a full disk of a master does that: cv cluster status",
                  "the leader answers, but takes no clients now");
         return CLI_UNREACHABLE;
@@ -69,7 +69,8 @@ static int fail_connect(struct cli *cli, int r, const char *named, const struct 
     return cli_fail(cli, r, cli_start_hint(cli), "no master at %s", named);
 }
 
-/* Returns whether nobody listens on the socket of a local cluster's master, which is known without waiting. */
+/* Returns whether all masters are on unix sockets on which nobody listens, as in a stopped local cluster. That test
+ * needs no waiting. */
 static bool is_stopped(const struct option_list *masters)
 {
     uint32_t n = 0;
@@ -85,8 +86,8 @@ static bool is_stopped(const struct option_list *masters)
     return n == masters->n;
 }
 
-/* Opens the session. A mount at boot sets how long the masters may take to start. Other commands fail soon if nobody
- * listens. */
+/* Opens the session. Commands fail soon if no master listens. Only cv mount with --timeout waits that long, since at
+ * boot the masters may still be starting. */
 static int open_session(struct cli *cli, struct curvine_options *o, struct cluster_view *m, struct curvine **ret)
 {
     bool patient = cli->timeout_ms && cli->command && strcmp(cli->command->name, "mount") == 0;
@@ -257,7 +258,8 @@ int cli_any_path(struct cli *cli, const char *argument, char *out, size_t size)
 
 int cli_fail_path(struct cli *cli, int r, const char *what, const char *path)
 {
-    bool pattern = r == -ENOENT && strpbrk(path, "*?["); /* shells do not expand a pattern that begins with ":/" */
+    /* The user may expect a pattern, but shells cannot expand ":/" paths. */
+    bool pattern = r == -ENOENT && strpbrk(path, "*?[");
     return cli_fail(
         cli, r, pattern ? "a pattern stands for itself here; names that match: cv fs find :/DIR -name PATTERN" : NULL,
         "%s :%s", what, path);

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Runs many requests in parallel, for commands that work on trees. Up to FAN_WIDTH are in flight, and the others wait.
- * One thread submits them. Each request and its name live in a slot of the fan.
- */
+/* Runs many metadata requests in parallel (a fan-out), for commands that work on trees. Up to FAN_WIDTH are in flight,
+ * and the others wait. One thread submits them. Each request and its file name are stored in one slot of struct fan. */
 #pragma once
 
 #include <semaphore.h>
@@ -32,7 +30,7 @@ struct fan {
     uint64_t ok, failed;
     int first_error; /* 0: none */
     char first_name[256];
-    bool gone_is_good; /* tree_is_gone() counts as success: another client was faster */
+    bool gone_is_good; /* a name that is already gone (tree_is_gone()) counts as success */
 };
 
 void fan_init(struct fan *fan, struct curvine *cv);

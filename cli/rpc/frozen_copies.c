@@ -19,7 +19,7 @@
 struct frozen_directory {
     uint64_t inode;
     bool is_compared;
-    bool names_all; /* the response names each object that has changed */
+    bool names_all; /* the response lists all changed objects, not only the first ones */
     struct buf body;
     struct msg_compare_response response;
     unsigned count;
@@ -85,8 +85,9 @@ static int query_worker(struct frozen_search *s, struct frozen_directory *d, con
     return 0;
 }
 
-/* Passes the batch to found(), unless r is already an error. The batch is empty afterwards. */
-static int hand_over(struct frozen_search *s, struct frozen_directory *d, int r)
+/* Queries the chosen workers for the batch of files, and passes those with cached bytes to found(). It does neither if
+ * r is already an error. The batch is empty afterwards. */
+static int flush_batch(struct frozen_search *s, struct frozen_directory *d, int r)
 {
     unsigned held = 0;
     for (unsigned w = 0; r == 0 && d->count && w < s->map->count; w++)
@@ -136,9 +137,9 @@ static int search_directory(struct frozen_search *s, uint64_t inode, const char 
         else if (S_ISREG(l.attr->mode) && l.attr->size)
             d->files[d->count++] = (struct frozen_copy){take(below), l.attr->inode, l.attr->size};
         if (d->count == PRESENCE_MAX)
-            r = hand_over(s, d, r);
+            r = flush_batch(s, d, r);
     }
-    r = hand_over(s, d, r == -EACCES && s->skips_forbidden ? 0 : r);
+    r = flush_batch(s, d, r == -EACCES && s->skips_forbidden ? 0 : r);
     buf_fini(&d->body);
     return r;
 }

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Finds the files of frozen sets without versions that chosen workers have cached. Once an object has changed in its
- * store, the cache has the only copy of the file. So commands that drop cached data search here first. A cluster
- * without such a set costs one request.
- */
+/* Finds the files of frozen data sets without object versions that the chosen workers have cached. Once such a file's
+ * object has changed in its store, the cache has the only copy. So commands that drop cached data search here first. In
+ * a cluster without such a data set, the search costs one request. */
 #pragma once
 
 #include "cli/rpc/connect.h"
@@ -14,7 +12,7 @@ struct frozen_copy {
     uint64_t inode, size;
     uint64_t bytes;    /* the file's bytes that the chosen workers have cached; never 0 */
     bool is_pinned;    /* the file is pinned on a chosen worker */
-    bool is_elsewhere; /* another, safe worker has the whole file */
+    bool is_elsewhere; /* another worker that frozen_is_safe_on() accepts has the whole file */
 };
 
 struct frozen_search {
@@ -38,6 +36,6 @@ bool frozen_is_safe_on(const struct rec_worker *w);
 /* Runs the search. Errors: of found(); of requests to the leader or a worker; -CV_CANCELLED. */
 int frozen_search_run(struct frozen_search *s);
 
-/* For use inside found(): returns whether the store may lack this file's bytes. The first call for a directory lists it
- * in the store. */
+/* Returns whether the cache may have this file's only copy, because the store may lack its bytes. Call it only inside
+ * found(). The first call for a directory lists that directory in the store. */
 bool frozen_copy_is_sole(struct frozen_search *s, const struct frozen_copy *file);

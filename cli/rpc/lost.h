@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The cluster's list of files that have lost data (master/records/master_lost.h), for the commands that detect a loss.
- * A cluster without records, or with a full list, ignores an addition without an error. Other errors: those of
- * cli/rpc/records.h.
- */
+/* Changes the cluster's list of files that have lost data (master/records/master_lost.h), for the commands that detect
+ * a loss. A cluster that does not support records yet, or whose list is full, ignores an addition without an error.
+ * Other errors: those of cli/rpc/records.h. */
 #pragma once
 
 #include "cli/rpc/records.h"

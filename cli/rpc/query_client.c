@@ -179,7 +179,7 @@ struct trials {
     struct rdma_trial *first, *end;
 };
 
-/* Advances the RDMA trials. Returns how many are still under way. */
+/* Advances the tests of whether RDMA works with each worker. Returns how many are still under way. */
 static int advance_trials(void *arg)
 {
     const struct trials *all = arg;

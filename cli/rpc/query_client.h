@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Sends requests that need no session, so masters respond even without a leader. Any number can be in flight.
- * Connections are made on first use, and kept.
- */
+/* Sends requests to masters and workers without opening a session, so that masters respond even if there is no leader.
+ * Any number of requests can be in flight. Connections are made on first use, and kept. */
 #pragma once
 
 #include <semaphore.h>

@@ -51,7 +51,7 @@ int cli_record_list(struct curvine *cv, enum record_kind kind, struct buf *body,
     uint32_t count = 0;
     body->n = 0;
     do {
-        int r = query_leader(cv, MSG_record_list, &m, &page); /* m is encoded before the page is overwritten */
+        int r = query_leader(cv, MSG_record_list, &m, &page); /* m may point into `page`, and is encoded first */
         if (r == 0)
             r = msg_record_list_response_decode(page.p, page.n, &a);
         if (r == 0)

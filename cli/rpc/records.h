@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Access to records (wire/record.h) for commands. Each call waits for the leader, and a change is executed once however
- * often it is retried. Errors: those in wire/messages_record.def and of client_query().
- */
+/* Lets commands read and change the small key-value records that the masters store for administration (wire/record.h).
+ * Each call waits for the leader, and a change is executed once however often it is retried. Errors: those in
+ * wire/messages_record.def and of client_query(). */
 #pragma once
 
 #include "cli/rpc/connect.h"

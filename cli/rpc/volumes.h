@@ -13,10 +13,10 @@ int volumes_query(struct curvine *cv, const struct rec_worker *w, struct buf *bo
 /* Prints the output of cv fs df --volumes. Returns the exit status. */
 int volumes_show(struct cli *cli, struct curvine *cv, const struct cluster_map *map);
 
-/* Returns the set of tiers that the workers have in service. Stops querying at the first tier that is in `enough`.
- * *ret_all: every worker that is up has responded. */
+/* Returns the tiers that the workers have in service, as a bit set. Stops querying workers once it has found a tier in
+ * `enough`. *ret_all says whether every queried worker that is up has responded. */
 unsigned volumes_tiers(struct curvine *cv, const struct cluster_map *map, unsigned enough, bool *ret_all);
 
-/* Returns the part of a worker's capacity that is empty or can be evicted. w->free_space also counts the reserve
- * that written data may take. */
+/* Returns the part of a worker's capacity that is empty or can be evicted. It differs from w->free_space, which
+ * includes the reserve that written data may take. */
 uint64_t volumes_free_space(const struct rec_worker *w);
