@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv scrub start, status and pause. The order is stored as a record, which the leader passes on in its responses to the
- * workers' heartbeats. */
+/* cv scrub start, status and pause control the workers' background check of their data. cv stores the command as a
+ * record, and the leader passes it on in its responses to the workers' heartbeats. */
 #include <errno.h>
 #include <unistd.h>
 
@@ -88,8 +88,8 @@ static int print(const struct scrub *s)
     return cli_print(s->cli, o);
 }
 
-/* Stores the order to start or pause the scrub. A paused pass resumes rather than restarts. The order's time must
- * increase, even if this host's clock is behind. */
+/* Stores the command to start or pause the scrub. Starting a paused pass resumes it. A new pass gets a later time than
+ * the last one, even if this host's clock is behind. */
 static int give_order(struct scrub *s, bool paused)
 {
     struct buf value cleanup(buf_fini) = {0};
