@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv support: builds one archive for a bug report. It is built in memory and written at the end, so Ctrl-C leaves no
- * file. */
+/* cv support collects logs, configuration and status into one archive for a bug report. The archive is built in memory
+ * and written at the end, so Ctrl-C leaves no file. */
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -33,14 +33,14 @@ static int start(struct cli *cli, struct support_part *p, uint32_t timeout_ms)
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     dup2(p->out, STDOUT_FILENO);
     dup2(p->err, STDERR_FILENO);
-    cli->timeout_ms = timeout_ms / 3 + 1; /* leave the part time to report which daemon does not respond */
+    cli->timeout_ms = timeout_ms / 3 + 1; /* time out early enough to report which daemon is silent */
     int status = p->gather(cli, p->source);
     fflush(stdout);
     _exit(status);
 }
 
-/* Waits for a part's process until the deadline. Does not wait for a killed process, since a disk may block it
- * uninterruptibly. */
+/* Waits for the process that collects one part of the archive, and kills it at the deadline. Does not wait for a killed
+ * process, since a disk may block it uninterruptibly. */
 static bool ends_in_time(pid_t pid, uint64_t deadline_ns)
 {
     while (waitpid(pid, NULL, WNOHANG) == 0) {
@@ -53,8 +53,8 @@ static bool ends_in_time(pid_t pid, uint64_t deadline_ns)
     return true;
 }
 
-/* Appends the end of a file, and closes it. A truncated first line is dropped: it may have lost the word that marks a
- * secret. */
+/* Appends the last SUPPORT_PART_BYTES of a file without its secrets, and closes the file. A truncated first line is
+ * dropped, since it may have lost the word that marks a secret. */
 static int take_output(int file, struct buf *out)
 {
     int fd cleanup(closep) = file;
@@ -108,7 +108,7 @@ static int save(const char *path, const struct buf *archive)
     sigprocmask(SIG_BLOCK, &all, &before);
     umask(S_IRWXG | S_IRWXO);
     FILE *f = fopen(path, "wxe");
-    int r = f && fwrite(archive->p, archive->n, 1, f) == 1 ? 0 : -errno; /* raw: a file */
+    int r = f && fwrite(archive->p, archive->n, 1, f) == 1 ? 0 : -errno; /* raw: this goes to a file */
     if (f && fclose(f) != 0 && r == 0)
         r = -errno;
     if (f && r < 0)
@@ -117,7 +117,7 @@ static int save(const char *path, const struct buf *archive)
     return r;
 }
 
-/* Checks the destination before the user has waited for the parts. */
+/* Checks that the archive can be created, before the slow collection of its contents. */
 static int check_place(const char *path)
 {
     char *copy cleanup(freep) = strdup(path);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv support. A separate process gathers each part, all in parallel, so a hang costs only one part. No part touches a
+ * cv support collects logs, configuration and status into an archive for a bug report. Each file of the archive is a
+ * "part". A separate process gathers each part, all in parallel, so a hang costs only one part. No part touches a
  * mount.
  *
  *      cmd_support.c       runs the parts, and writes the archive

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parts of the archive of cv support. It gets the configuration's values, not the file, whose comments may hold
- * anything. */
+/* Defines and collects the files in the archive of cv support. The archive gets the configuration's values, but not the
+ * file itself, whose comments may hold secrets. */
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -122,7 +122,8 @@ static int from_metrics(struct cli *cli, char *section)
     return dprintf(fd, GET_METRICS) < 0 ? complain(address, -errno) : copy_out(fd, address);
 }
 
-/* Lists the attachments. This does not run cv mount, which would probe the mounts of this host. */
+/* Lists the attachments. It does not run cv mount for that, which would also access this host's mounts, and might
+ * hang. */
 static int from_buckets(struct cli *cli, char *unused)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;

@@ -39,7 +39,8 @@ static struct text value_after(const char *p, const char *mark)
                            : (struct text){p, (uint32_t)strcspn(p, has_blanks ? "\\\"'\r\n" : "\\\"'\r\n \t&<")};
 }
 
-/* Returns the secret that begins at p or is announced there, or an empty text. */
+/* Returns the secret that begins at p, or that follows a name or URL scheme at p. Returns an empty text if there is
+ * none. */
 static struct text secret_at(const char *p, const struct text *known)
 {
     for (size_t i = 0; i < array_size(variables); i++)
