@@ -49,8 +49,8 @@ static const char *const says[STORE_CHANGES] = {
     [STORE_LEFT_OUT] = "left out",
 };
 
-/* Reports a directory that could not be compared. The caller holds the lock. A store that fails for one directory
- * will fail for the next. */
+/* Reports a directory that could not be compared. The caller holds the lock. A failure of the store is reported only as
+ * the first error, since it would repeat for every directory. */
 static void say_failed(struct refresh *s, const struct task *t, int r)
 {
     if (s->status != CLI_OK && (r == -CV_UFS_FAILED || r == -EOPNOTSUPP))
@@ -159,7 +159,7 @@ static int refresh_all(struct refresh *s, char **arguments)
     struct curvine_attr attr;
     uint64_t began_ns = clock_ns();
     for (char **a = arguments; *a;
-         a++) { /* the arguments are looked up in the store; below them the walk uses only known names */
+         a++) { /* look up the arguments in the store, but walk only imported names below them */
         int status = cli_any_path(s->cli, *a, path, sizeof(path));
         int r = status == CLI_OK ? curvine_stat(s->cv, path, 0, &attr) : 0;
         if (r == 0 && status == CLI_OK && !S_ISDIR(attr.mode))

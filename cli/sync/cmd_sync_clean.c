@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv sync clean: lists the staging keys that belong to no file, prompts, and deletes the listed keys. */
+/* cv sync clean finds the objects under staging keys that belong to no file, lists them, and deletes them after a
+ * confirmation. */
 #include <errno.h>
 #include <inttypes.h>
 #include <unistd.h>
@@ -86,8 +87,8 @@ static int print(const struct clean *c)
     return cli_print(c->view.cli, o);
 }
 
-/* Deletes the listed objects, or the listed directories. The keys of one request are deleted in parallel, so
- * directories go in separate requests. */
+/* Deletes either the listed objects or the listed directories. The keys of one request are deleted in parallel, so a
+ * directory must not be in the same request as its objects. */
 static int delete_keys(struct clean *c, const struct orphan_keys *s, bool directories)
 {
     struct buf batch cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv sync status, errors, retry, flush, pause and resume: show and control the changes that have not reached the
+/* cv sync status, errors, retry, flush, pause and resume show and control the changes that have not reached the
  * bucket. */
 #include <errno.h>
 #include <inttypes.h>
@@ -10,7 +10,7 @@
 #include "cli/sync/sync.h"
 
 #define WAITS_SHOWN    5u
-#define WAITS_SEARCHED 20000u /* with more pending changes, reading every entry would slow the status down */
+#define WAITS_SEARCHED 20000u /* with more pending changes, skip the search for what they wait for; it would be slow */
 
 /* Returns "pause" for "sync pause". */
 static const char *verb_of(const struct cli *cli)
@@ -79,7 +79,7 @@ static int print_objects(struct sync_view *v, struct out *o, int (*add)(void *, 
 
 struct files {
     struct out *out;
-    const char *pause; /* the reason of a change that waits for nothing else */
+    const char *pause; /* the reason shown for a change that only waits because write-back is paused */
 };
 
 static int add_file(void *arg, const struct sync_object *x)

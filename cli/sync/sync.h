@@ -14,7 +14,7 @@ struct sync_view {
     struct buf list;
     struct wire_list attachments; /* the attachments that `path` touches, as rec_writeback_attachment */
     uint64_t now_ns;              /* the leader's time */
-    bool calls_in;                /* mounts send their changes before the leader responds */
+    bool calls_in;                /* the leader first has the mounts send their buffered changes */
     bool reasons;                 /* also request the reason why each object waits */
 };
 void sync_view_fini(struct sync_view *v);
@@ -29,15 +29,17 @@ struct sync_object {
     struct rec_writeback_entry entry;
     const char *path;    /* ":/data/x" */
     const char *reason;  /* the reason of the object's error */
-    const char *awaited; /* the path of an older file that has to arrive first, or NULL */
+    const char *awaited; /* the path of an older file that must reach the store first, or NULL */
 };
 /* Calls each() for the unsaved objects, until it returns nonzero. Returns that value, or an error. */
 int sync_view_each(struct sync_view *v, int (*each)(void *arg, const struct sync_object *o), void *arg);
-/* As sync_view_each(), for one attachment. kept is as in writeback_list. */
+/* As sync_view_each(), for one attachment. With `kept`, it instead lists the removed files whose objects stay under
+ * staging keys for their readers. */
 int sync_view_each_of(struct sync_view *v, const struct rec_writeback_attachment *m, bool kept,
                       int (*each)(void *arg, const struct sync_object *o), void *arg);
 
-/* Follows an object's chain of dependencies, which needs `reasons`, and calls each() for the object at its end. */
+/* Follows the chain of changes that an object's upload waits for, and calls each() for the object at its end.
+ * v->reasons must be set. */
 int sync_view_cause(struct sync_view *v, const struct sync_object *o,
                     int (*each)(void *arg, const struct sync_object *o), void *arg);
 bool sync_view_is_whole(const struct sync_view *v, const struct rec_writeback_attachment *m);

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Waits for write-back: cv sync flush and cv umount --wait. Only changes from before the start count, so it ends while others
- * keep writing. The ledger keeps the state of that moment (G3 of docs/internals/ledger.md). The flush retries blocked objects once, and fails when only such objects are left.
- */
+/* Waits for write-back, for cv sync flush and cv umount --wait. Only changes from before the start count, so the flush
+ * ends even while others keep writing. The ledger keeps the state of that moment (G3 of docs/internals/ledger.md). The
+ * flush retries blocked objects once, and fails when only such objects are left. */
 #include <errno.h>
 #include <inttypes.h>
 #include <unistd.h>
@@ -18,9 +17,10 @@
 #define PAUSE_NS    (2 * NS_PER_S) /* the longest pause, unless the poll took longer */
 #define WONDER_NS   (5 * NS_PER_S) /* after this time without progress, the flush requests why uploads wait */
 #define CAUSES_MAX  8u             /* objects whose dependencies one poll follows */
-#define HURRIED_MAX 100u           /* the most files whose upload one poll speeds up */
-#define CLOSING_NS  (2 * NS_PER_S) /* a mount reports a close after close(2) has returned */
-/* The limit without progress: longer than a lease and a fence of the default length. */
+#define HURRIED_MAX 100u           /* the most files whose write-back delay one poll cancels */
+#define CLOSING_NS  (2 * NS_PER_S) /* how long to wait for a close, which a mount reports after close(2) returns */
+/* A flush gives up after this time without progress. It outlasts a lease and a fence (the wait after a request with an
+ * unknown outcome) at their default lengths. */
 #define STALL_NS  (90 * NS_PER_S)
 #define BEHIND_NS (15 * NS_PER_S) /* longer than write-back waits between two checks of an inode */
 
@@ -34,7 +34,7 @@ struct flush {
     uint64_t before_ns;
     bool open_files, first;
     struct left left, shown;
-    uint64_t work;                  /* grows while the attachments save anything */
+    uint64_t work;                  /* the attachments' total of write-back work, to detect progress */
     unsigned causes, hurried;       /* dependencies followed and uploads sped up in this poll */
     bool runs, is_queued;           /* an upload that the flush depends on is running, or waits for a worker */
     char stuck[2 * PATH_MAX + 600]; /* why an upload that the flush depends on cannot proceed */
@@ -45,8 +45,8 @@ static bool is_skipped(const struct flush *f, const struct sync_object *o)
     return o->entry.since_ns > f->before_ns || (o->entry.state == WRITEBACK_OPEN && !f->open_files);
 }
 
-/* Requests the upload of one file now. Only the files of this path may lose their delay, or be sent while they are
- * open. */
+/* Requests the immediate upload of one file, without its write-back delay, or even though it is open. This is done file
+ * by file, so that files outside the flushed path are not affected. */
 static int hurry_one(struct flush *f, const struct sync_object *o)
 {
     if (o->entry.state == WRITEBACK_OPEN && !sync_view_is_whole(f->view, o->attachment))
@@ -109,8 +109,8 @@ static bool show(struct flush *f)
     return is.files != was.files || is.bytes != was.bytes;
 }
 
-/* Returns whether the uploads that this flush depends on advance. A removal also waits for the uploads of other
- * jobs. Their progress then counts as progress of this flush. */
+/* Returns whether the uploads that this flush depends on advance. A removal also waits for the uploads of other jobs.
+ * Their progress then counts as progress of this flush. */
 static bool causes_advance(struct flush *f)
 {
     const uint64_t before = f->work;
@@ -122,8 +122,8 @@ static bool causes_advance(struct flush *f)
 
 static int wait_for_all(struct flush *f)
 {
-    /* Finishing takes two empty polls in a row, since a renamed directory may queue its files after one poll has
-     * passed. */
+    /* The flush ends only after two polls in a row have found nothing, since a renamed directory may queue its files
+     * just after a poll has passed them. */
     bool seemed_done = false;
     uint64_t closed_ns = clock_ns() + CLOSING_NS;
     for (uint64_t moved_ns = clock_ns();; f->first = false) {
@@ -154,8 +154,8 @@ static int wait_for_all(struct flush *f)
     }
 }
 
-/* Notifies the leader of the flush. An older master refuses a flush, and a read-only key may not request one. The
- * wait then only takes longer. */
+/* Tells the leader to begin the uploads now. A failure is ignored, since it only makes the wait longer: an older master
+ * refuses the request, and a read-only key may not send it. */
 static void request_flush(struct sync_view *v, const struct rec_writeback_attachment *m)
 {
     if (sync_view_is_whole(v, m) || sync_control(v, m->attachment, WRITEBACK_FLUSH_PART, 0) == -EINVAL)
@@ -173,7 +173,7 @@ int sync_flush(struct cli *cli, const char *argument, unsigned flags)
     rec_for_each (writeback_attachment, m, &v.attachments)
         if (m.pending && !m.paused)
             request_flush(&v, &m);
-    r = sync_view_renew(&v); /* the ledger's state is not newer than this */
+    r = sync_view_renew(&v); /* this time is no earlier than the state that the ledger has kept */
     if (r < 0)
         return cli_fail(cli, r, NULL, "ask what is unsaved");
     struct flush f = {.view = &v, .before_ns = v.now_ns, .open_files = open_files, .first = true};

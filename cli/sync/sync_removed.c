@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * While a removed file is open, its object stays under a staging key at the top of the prefix. If that prefix is a table, a
- * direct reader would count the removed rows. So there a flush succeeds only when those keys have gone. Elsewhere it names them.
- */
+/* The last step of cv sync flush: waits for the store to lose the objects of removed files. While a removed file is
+ * open, its object stays under a staging key at the top of the attachment's prefix. If that prefix holds a table, a
+ * program that reads the bucket directly would count the removed rows. So for a table, a flush succeeds only when those
+ * keys have gone. Elsewhere it only reports them. */
 #include <dirent.h>
 #include <errno.h>
 #include <unistd.h>
@@ -18,7 +18,8 @@
 #define NAMES_MAX   100 /* enough names to show whether a directory is a table */
 
 struct copies {
-    struct buf *first; /* the paths of the first poll; later ones do not count, since others may keep removing files */
+    /* The paths that the first poll found; later ones are ignored, since others may keep removing files. */
+    struct buf *first;
     unsigned checks, count, open;
     char example[2 * PATH_MAX];
 };
@@ -38,7 +39,8 @@ static int count_copy(void *copies, const struct sync_object *o)
     return c->checks > 1 ? 0 : buf_append(c->first, o->path, n);
 }
 
-/* Finds the staging copies of removed files. A copy leaves the first list when its deletion enters the second one. */
+/* Finds the staging copies of removed files, first among those kept for readers, and then among the pending changes. A
+ * copy leaves the first list when its deletion enters the second, so this order misses none. */
 static int find_copies(struct sync_view *v, const struct rec_writeback_attachment *m, struct copies *c)
 {
     *c = (struct copies){c->first, c->checks + 1};

@@ -135,7 +135,8 @@ struct cause {
     void *arg;
 };
 
-/* Takes one entry of the awaited inode. An inode may have several entries. Its write comes last. */
+/* Handles one pending change of the inode that is awaited. An inode may have several, of which its write comes last. If
+ * the change waits for another inode, the search continues there. */
 static int follow(void *cause, const struct sync_object *o)
 {
     struct cause *c = cause;
