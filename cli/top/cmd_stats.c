@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv stats and cv profile, for one mount of this host. Its cv-fuse serves counters on a unix socket
+/* cv stats and cv profile show the activity of one mount of this host. Its cv-fuse serves counters on a unix socket
  * (fuse/daemon/cvfs_report.h), and both commands show the difference of two samples. They touch neither the mount nor
- * the cluster.
- */
+ * the cluster. */
 #include <errno.h>
 #include <limits.h>
 #include <sys/un.h>
@@ -93,7 +91,7 @@ static int receive(const struct watch *w, char *buffer)
         setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)) < 0 ||
         connect(fd, (struct sockaddr *)&a, (socklen_t)(sizeof(a.sun_family) + (size_t)n)) < 0)
         return -errno;
-    if (net_credentials(fd, &peer) < 0 || peer.pid != w->pid) /* any process can bind such a name */
+    if (net_credentials(fd, &peer) < 0 || peer.pid != w->pid) /* any process could bind this socket's name */
         return -ECONNREFUSED;
     ssize_t got = TEMP_FAILURE_RETRY(recv(fd, buffer, REPORT_BYTES_MAX, 0));
     return got < 0 ? -errno : got == 0 ? -CV_CLOSED : (int)got;
@@ -126,7 +124,8 @@ static bool is_of(struct row row, const char *layer)
     return row.kind == ROW_OP && text_equal(row_text(row, F_layer), text_of(layer));
 }
 
-/* Returns the times between the two samples. An empty name selects all operations of the layer. */
+/* Returns the latencies of the operations between the two samples. An empty name selects all operations of the
+ * layer. */
 static struct times times_of(const struct watch *w, const char *layer, struct text name)
 {
     struct text samples[2] = {w->now, w->before};
@@ -227,7 +226,8 @@ static int print_profile(struct watch *w)
     fputs(w->printed ? "\n" : "", stdout);
     print_text(stdout, "%s  %s %s\n", dash_format(UNIT_CLOCK, clock_wall_ns() / NS_PER_MS).s,
                w->total ? "since it was mounted:" : "the last", span);
-    w->table.widest[0] = max(w->table.widest[0], (int)strlen("write_commit")); /* the tables line up */
+    /* Give all tables the same first column. */
+    w->table.widest[0] = max(w->table.widest[0], (int)strlen("write_commit"));
     for (size_t l = 0; r == 0 && l < array_size(layers); l++) {
         fill_layer(w, layers[l].name);
         if (!w->table.count)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv top: parses the options, and opens the source of frames. dash.h has the overview.
+ * cv top shows the cluster's activity on a live screen. This file parses the options, and connects to the cluster or
+ * opens a recording. dash.h has the overview.
  *
  * Rates of nodes cover one second, and those of buckets, hot and ops cover five. A file may show as open a second late,
  * or a second too long. Beyond 16,384 clients, the rest share the row "(others)". In a directory with more than 32,768
@@ -114,8 +115,8 @@ static int open_replay(struct dash *d, const struct top_args *a)
     return CLI_OK;
 }
 
-/* Checks that a master listens. A cluster without a leader is worth watching. If no master listens, the cluster is
- * stopped or the address is wrong. */
+/* Fails if no master listens, since the cluster is then stopped or the address is wrong. A cluster without a leader
+ * passes, because it is worth watching. */
 static int check_cluster(struct cli *cli, const struct cluster_options *cluster)
 {
     struct cluster_view masters cleanup(cluster_view_fini) = {.count = 0};

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv top. A frame is the cluster at one moment: the leader's rows (report/rows.h), the health, and a ROW_VIEWER. Frames
- * stand alone, so the screen shows a live one, an earlier one and a recorded one in the same way. Each line calls those
- * below it:
+ * cv top shows the cluster's activity on a live screen. It draws "frames". A frame is a snapshot of the cluster: the
+ * leader's rows of figures (report/rows.h), the health, and a ROW_VIEWER with what cv top itself adds, such as the
+ * time. Frames are self-contained, so the screen shows a live, an earlier and a recorded one in the same way. Each line
+ * calls those below it:
  *
  *      cmd_top.c        options                              cmd_stats.c     cv stats and cv profile
  *      dash_screen.c    the interactive loop                 dash_batch.c    --once, --batch
@@ -31,11 +32,11 @@ enum dash_prompt { PROMPT_NONE, PROMPT_FILTER, PROMPT_SEARCH, PROMPT_CONFIRM };
 struct dash {
     struct cli *cli;
     bool writable, ascii, quit;
-    bool all_views; /* --batch without a view */
+    bool all_views; /* --batch was given without a view, so print all views */
 
     /* The source of frames. */
     struct dash_live *live; /* NULL: a replay */
-    uint32_t interval_ms;   /* in a replay: how long one recorded second takes */
+    uint32_t interval_ms;   /* the polling interval; in a replay, how long one recorded second takes */
     struct dash_history history;
     int record_fd;
 
@@ -45,12 +46,12 @@ struct dash {
     bool frozen;
     struct dash_table tables[VIEWS], *table;
     enum dash_page page, page_before;
-    int scroll, page_lines; /* the page's offset; the screen lines available for a page or for rows */
+    int scroll, page_lines; /* the page's scroll offset; the screen lines available for a page or for rows */
     enum dash_prompt prompt;
     char typed[DASH_TYPED_BYTES], search[DASH_TYPED_BYTES];
     char notice[512]; /* the message in the footer, until the next key */
 
-    /* The row of the detail page, and its history. */
+    /* The key of the row that the detail page shows, and the graphs of its figures up to the frame at graphs_ms. */
     uint64_t detail_key, graphs_ms;
     uint64_t graphs[DASH_GRAPHS][DASH_POINTS];
 
@@ -77,7 +78,7 @@ int dash_page(struct dash *d, struct canvas *c, int top, int bottom);
 
 /* Defined in dash_state.c. */
 int dash_show(struct dash *d, uint32_t index); /* shows a frame of the history. Errors: of dash_history_load() */
-int dash_take(struct dash *d);     /* takes the live frame. Errors: of recording it, which ends the recording */
+int dash_take(struct dash *d);     /* adopts the newest live frame. Errors: of recording it, which ends the recording */
 void dash_refresh(struct dash *d); /* call after the frame, view, order or filter has changed */
 void dash_open_detail(struct dash *d);
 bool dash_detail_row(const struct dash *d, struct row *ret); /* false: the row is not in this frame */

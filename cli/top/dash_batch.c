@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv top without a screen: prints successive frames as text, JSON or YAML. */
+/* Prints successive snapshots of cv top as text, JSON or YAML, when it runs without a screen. */
 #include <errno.h>
 
 #include "base/clock.h"

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A grid of characters with styles. Everything is drawn here, and then sent to a terminal or printed as lines. Drawing
- * is clipped to the grid. Bytes that a terminal could take for commands appear as \xNN.
- */
+/* The off-screen grid of styled characters on which cv top draws. The grid is then sent to a terminal or printed as
+ * lines. Drawing is clipped to the grid. Bytes that a terminal could take for commands appear as \xNN. */
 #pragma once
 
 #include <stdio.h>
@@ -11,7 +9,7 @@
 #include "base/text.h"
 
 enum style {
-    STYLE_PLAIN, /* a style is one of the colours from here on */
+    STYLE_PLAIN, /* a style has one of these colours */
     STYLE_RED,
     STYLE_GREEN,
     STYLE_YELLOW,
@@ -19,7 +17,7 @@ enum style {
     STYLE_MAGENTA,
     STYLE_CYAN,
     STYLE_COLOUR_MASK = 7,
-    STYLE_BOLD = 8, /* a style may add any of the attributes from here on */
+    STYLE_BOLD = 8, /* a style may add any of these attributes */
     STYLE_DIM = 16,
     STYLE_REVERSE = 32,
 };
@@ -63,5 +61,5 @@ void pen_fit(struct pen *p, unsigned style, struct text text, int width, bool ke
 void pen_sign(struct pen *p, unsigned style, wchar_t sign, char in_ascii, int count);
 void pen_restyle(struct pen p, unsigned style);
 
-/* Draws the last `width` of n values as bars, scaled to the highest of them. Returns that value. */
+/* Draws the last `width` of n values as bars, scaled to the highest of them. Returns that highest value. */
 uint64_t pen_graph(struct pen *p, unsigned style, const uint64_t *values, int n, int width);

@@ -39,7 +39,7 @@ static int add_cell(struct buf *words, struct row row, struct text field_name)
     snprintf(name.s, sizeof(name.s), TEXT_FMT, TEXT_ARG(field_name));
     enum field field = field_by_name(name.s);
     struct text text = row_text(row, field);
-    /* A zero byte ends the text, so that it cannot begin another argument. */
+    /* Formatting with %s stops at a zero byte, so a cell's text cannot inject another argument. */
     return text.n ? buf_printf(words, TEXT_FMT, TEXT_ARG(text)) : buf_printf(words, "%s", dash_format_of(row, field).s);
 }
 

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The screen: header, tabs, a table or a page, footer. A small terminal gets a short header, then fewer columns. */
+/* Draws the screen of cv top: the header, the tabs, a table or a page, and the footer. A small terminal gets a short
+ * header, then fewer columns. */
 #include "cli/top/dash.h"
 
 #define WIDTH_MIN        20
 #define HEIGHT_MIN       7
-#define FULL_HEADER_FROM 16 /* a terminal with so many lines gets the full header */
-#define ALL_TABS_FROM    80 /* a terminal with so many columns shows all tabs */
+#define FULL_HEADER_FROM 16 /* a terminal with at least this many lines gets the full header */
+#define ALL_TABS_FROM    80 /* a terminal with at least this many columns shows all tabs */
 
 /* Returns whether a row of this kind shows trouble. Past events do not count as trouble. */
 static bool has_trouble(struct text frame, enum row_kind kind)
@@ -51,7 +52,7 @@ static void draw_table(struct dash *d, struct canvas *c, int top)
 {
     struct dash_table *t = d->table;
     uint32_t lines = (uint32_t)d->page_lines;
-    if (d->frozen) /* the screen is still, so each frame gets its best widths */
+    if (d->frozen) /* while the display is paused, fit the widths to each frame */
         memset(t->widest, 0, sizeof(t->widest));
     dash_table_lay_out(t, c, c->width);
     dash_table_draw_heading(t, pen_at(c, top++, 0));

@@ -11,7 +11,7 @@
 #include "base/error.h"
 #include "rpc/rpc_leader_call.h"
 
-#define LATE_MS     1900 /* a response that takes longer counts as silence */
+#define LATE_MS     1900 /* after this time without a response, the leader is reported as silent */
 #define RESPONSE_MS 10000
 
 struct dash_feed {
@@ -71,7 +71,8 @@ static void on_tick(struct loop_timer *timer)
     }
 }
 
-/* Polls at once, but not twice in a tick, since a stopping leader is found again and again. */
+/* Polls a newly found leader at once, but no sooner than one interval after the last poll. A leader that is stopping is
+ * found again and again. */
 static void on_found(struct rpc_client *c, void *user)
 {
     struct dash_feed *f = user;
@@ -80,7 +81,7 @@ static void on_found(struct rpc_client *c, void *user)
 
 static void on_lost(int error, void *user)
 {
-    /* The next tick reports the loss. */
+    /* Nothing to do: the next tick reports the lost leader. */
 }
 
 static int start_here(void *arg)

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * A thread that polls the leader once a tick, and finds the next leader after a change. It opens no session. It
- * publishes news at every tick, even without a response.
- */
+/* The thread that polls the leader for the figures of cv top, once an interval, and finds the next leader after a
+ * change. It opens no session. It publishes a result (struct dash_news) in every interval, even if the leader has not
+ * responded. */
 #pragma once
 
 #include "conf/common_options.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Formats cells for people, with three digits and a unit, so that columns keep their width. */
+/* Formats the numbers of cv top for people, with three digits and a unit, so that columns keep their width. */
 #pragma once
 
 #include "report/rows.h"

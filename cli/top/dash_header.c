@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The header lines about the whole cluster. Each has its most important part first, and is clipped at the screen's
- * edge. */
+/* Draws the header of cv top, whose lines summarize the whole cluster. Each line has its most important part first, and
+ * is clipped at the screen's edge. */
 #include "cli/top/dash.h"
 
 #define HALVES_FROM 60 /* from this width in columns, a header line has two halves */
 #define HALF_MAX    100
-#define HALF_WORDS  40 /* the columns of half a line that are not its graph */
+#define HALF_WORDS  40 /* the columns that half a header line needs besides its graph */
 #define GRAPH_MIN   8
 
 /* Draws " label value unit", if the row has the value and it fits the line. */

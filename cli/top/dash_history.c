@@ -48,9 +48,9 @@ static void forget(struct dash_history *h, uint32_t index)
     memmove(&h->entries[index], &h->entries[index + 1], (--h->count - index) * sizeof(*h->entries));
 }
 
-/* Returns the frame whose removal leaves the smallest gap. So a large cluster keeps its ten minutes, in longer
- * steps. */
-static uint32_t least_missed(const struct dash_history *h)
+/* Chooses the frame to drop when the history exceeds its size limit: the one whose removal leaves the smallest gap in
+ * time. So the history of a large cluster still covers ten minutes, at longer intervals. */
+static uint32_t frame_to_drop(const struct dash_history *h)
 {
     const struct dash_entry *e = h->entries;
     uint32_t best = 1;
@@ -78,7 +78,7 @@ int dash_history_add(struct dash_history *h, uint64_t at_ms, struct text frame)
     while (h->count > 1 && at_ms - h->entries[1].at_ms >= DASH_HISTORY_MS)
         forget(h, 0);
     while (h->count > 2 && h->bytes > bound(dash_history_bytes))
-        forget(h, least_missed(h));
+        forget(h, frame_to_drop(h));
     return 0;
 }
 

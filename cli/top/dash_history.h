@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Stores frames by time: those of the last ten minutes, compressed in memory, or those of a recording, which stay in
- * their file.
+ * Stores the snapshots (frames) of cv top by time: those of the last ten minutes, compressed in memory, or those of a
+ * recording, which stay in their file.
  *
  *      recording       "curvine top 1\n", then entries
  *      entry           le64 ms since 1970, le32 bytes, one zstd frame with a checksum

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts a frame to JSON for scripts: exact values, the unit in each name, and null for a column that a row lacks. */
+/* Converts a snapshot (frame) of cv top to JSON for scripts: exact values, the unit in each name, and null for a column
+ * that a row lacks. */
 #include <errno.h>
 #include <time.h>
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The key bindings. A prompt gets a key first, then the open page, then the global bindings. */
+/* Handles the keys that the user presses in cv top. A key goes to an open prompt first, then to the open page, then to
+ * the global bindings. */
 #include <errno.h>
 #include <fcntl.h>
 #include <time.h>
@@ -9,7 +10,7 @@
 #include "cli/top/dash_term.h"
 
 #define MINUTE_MS 60000ull
-#define FAR       (1 << 24) /* a jump of so many lines reaches either end */
+#define FAR       (1 << 24) /* scrolling by this many lines reaches either end */
 #define CONTROL_U 21
 
 /* ---- pages and actions ------------------------------------------------------------------------------------------ */

@@ -114,8 +114,8 @@ static void add_silence(const struct dash_live *l, struct rows *w)
     rows_text(w, F_text, (struct text){(const char *)why.p, (uint32_t)why.n});
 }
 
-/* Keeps the events and the trend across a change of leader. A new leader begins without events and graphs, just when
- * the cause of its election matters. So keep them from the last frame. */
+/* Copies the events and the graphs from the last frame when the leader changes. A new leader begins without them, just
+ * when the user wants to know why it was elected. */
 static void keep_the_past(struct dash_live *l, struct row cluster)
 {
     const uint64_t leadership = row_number(cluster, F_leadership);
@@ -188,7 +188,7 @@ bool dash_live_step(struct dash_live *l)
 {
     bool news = dash_feed_take(l->feed, &l->news);
     if (dash_child_read(&l->check)) {
-        news |= !l->checked && l->frame_ms; /* the first health does not wait for a tick */
+        news |= !l->checked && l->frame_ms; /* show the first health result at once */
         take_health(l);
     }
     if (news) {

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Builds frames of the running cluster from the leader's rows and the health. The health comes from running `cv
- * health`, so both always agree. That command runs when the leader's rows show a change of state, and every half
- * minute.
- */
+/* Builds the snapshots (frames) that cv top shows of a running cluster, from the leader's figures and the health. The
+ * health comes from running `cv health`, so both commands always agree. That command runs when the leader's figures
+ * show a change of state, and every half minute. */
 #pragma once
 
 #include <poll.h>
@@ -43,5 +41,6 @@ void dash_live_fds(const struct dash_live *l, struct pollfd fds[DASH_LIVE_FDS]);
 /* Handles the news of the feed and of the health check, after poll(). Returns true when there is a new frame. */
 bool dash_live_step(struct dash_live *l);
 
-/* Appends rows as they appear while the leader is silent: aged, and without load figures. */
+/* Appends the leader's last rows in the form for when it is silent: their ages are increased by silence_ms, and their
+ * load figures are left out. */
 void dash_rows_aged(struct text rows, uint64_t silence_ms, struct rows *w);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shared by cv top, cv stats and cv profile, which repeat at an interval and fit their lines to the terminal. */
+/* The options and terminal checks that cv top, cv stats and cv profile share. All three repeat at an interval, and fit
+ * their lines to the terminal. */
 #pragma once
 
 #include "cli/cli.h"

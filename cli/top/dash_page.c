@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Pages that take the table's place: the detail of a row, help, and the output of an action. They scroll. */
+/* Draws the scrolling pages that replace the table in cv top: the detail of a row, help, and the output of an
+ * action. */
 #include "cli/top/dash.h"
 
 #define FIGURE_WIDTH 40
 #define LABEL_WIDTH  9
 
-/* Lines of a page, of which those from top to bottom are on the screen. */
+/* A page that is being drawn. Only its lines between `top` and `bottom` are on the screen. */
 struct sheet {
     struct canvas *canvas;
     int top, bottom, y;

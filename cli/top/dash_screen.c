@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The interactive loop. It sleeps in one place, until a key, a frame or an action's output arrives. */
+/* The interactive loop of cv top. It sleeps in one place, until a key, a new frame or an action's output arrives. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -44,7 +44,7 @@ int dash_screen(struct dash *d)
     struct canvas c cleanup(canvas_fini) = {.ascii = d->ascii};
     uint64_t shown_at_ms = 0;
     int r = 0, width, height;
-    log_set_level(LOG_LEVEL_ERROR); /* lines on stderr would land in the table */
+    log_set_level(LOG_LEVEL_ERROR); /* log lines on stderr would garble the screen */
     while (!d->quit) {
         struct pollfd fds[FDS] = {[FD_ACTION] = {dash_child_fd(&d->action), POLLIN}};
         int64_t timeout_ms = d->live ? -1 : play(d, &shown_at_ms);

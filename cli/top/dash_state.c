@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tracks the displayed frame, and the history of the row on the detail page. */
+/* Tracks which frame cv top displays, and the graphs of the row on its detail page. */
 #include <stdarg.h>
 
 #include "cli/top/dash.h"
@@ -37,7 +37,8 @@ static void add_point(struct dash *d, struct text frame)
     }
 }
 
-/* Updates the graphs of the detail page. Going forward unpacks only the frames that the graphs lack. */
+/* Updates the graphs of the detail page. When the display moves forward in time, only the frames that the graphs lack
+ * are decompressed. */
 static void update_graphs(struct dash *d)
 {
     struct buf frame cleanup(buf_fini) = {0};

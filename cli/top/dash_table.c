@@ -6,8 +6,8 @@
 #include "base/clock.h"
 #include "base/hash.h"
 
-#define TEXT_WIDTH  15 /* a text is truncated to this before a column is dropped for it */
-#define STORY_WIDTH 28 /* the view's main text is truncated to this width before a column is dropped */
+#define TEXT_WIDTH  15 /* text columns shrink to this width before any column is dropped */
+#define STORY_WIDTH 28 /* like TEXT_WIDTH, for the view's main text */
 #define SLOW_NS     (10 * NS_PER_MS)
 #define SLOWER_NS   (100 * NS_PER_MS)
 #define COLD_SHARE  900
@@ -92,7 +92,7 @@ static int compare_lines(const void *left, const void *right, void *table)
     order = order ? order : higher_first(a->by.number, b->by.number);
     if (order)
         return t->reversed ? -order : order;
-    if (is_problem(a) || is_problem(b)) /* problems come first in the frame, ordered by severity */
+    if (is_problem(a) || is_problem(b)) /* keep the frame's order, which has problems first, by severity */
         return (a->row.cells.p > b->row.cells.p) - (a->row.cells.p < b->row.cells.p);
     order = higher_first(a->ops, b->ops);
     order = order ? order : text_compare(a->name, b->name);
@@ -156,7 +156,7 @@ static void measure(struct dash_table *t, const struct canvas *c)
         enum field f = t->columns[i].field;
         enum unit unit = field_descs[f].unit;
         int width = max(widest[f], max(unit_width(unit), (int)strlen(dash_format(unit, highest[f]).s)));
-        if (unit == UNIT_MS && highest[f] >= 60 * 1000ull) /* shorter times may be wider */
+        if (unit == UNIT_MS && highest[f] >= 60 * 1000ull) /* a shorter time may need more characters */
             width = max(width, (int)strlen("59m59s"));
         int heading = (int)strlen(dash_column_heading(&t->columns[i])) + (f == t->sort && !t->unmarked);
         t->widest[i] = max(t->widest[i], max(width, heading));

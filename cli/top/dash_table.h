@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rows of one view of a frame: filtered, sorted, and laid out for a width. */
+/* The table that cv top shows for one view: the rows of a frame, filtered, sorted, and laid out for the screen's
+ * width. */
 #pragma once
 
 #include "cli/top/dash_canvas.h"
@@ -26,7 +27,7 @@ struct dash_table {
     uint32_t count, unfiltered, capacity;
 
     uint32_t cursor, first; /* the selected line, and the line at the top of the screen */
-    uint64_t selected;      /* the key that the cursor follows; 0: the cursor stays at the top */
+    uint64_t selected;      /* dash_row_key() of the row that the cursor follows; 0: the cursor stays at the top */
     /* The widest cell of each column so far, so that columns do not jump back and forth. */
     int widest[DASH_COLUMNS_MAX];
     int widths[DASH_COLUMNS_MAX]; /* 0: the column does not fit */

@@ -19,7 +19,7 @@ static SCREEN *screen;
 static bool coloured;
 static sigset_t mask_before;
 static volatile sig_atomic_t quitting, active;
-/* The variables below restore the terminal from a signal handler, which must not call curses. */
+/* The state that a signal handler needs to restore the terminal, since it must not call curses. */
 static struct termios modes_before;
 static char undo[256];
 static struct sigaction handlers_before[NSIG];

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The terminal, through curses. It is restored on every exit that a process can notice: term_stop(), exit(), Ctrl-Z,
- * and each fatal signal, crashes included. There is one per process, for the main thread only.
- */
+/* Drives the terminal of cv top through curses. The terminal is restored on every exit that a process can notice:
+ * term_stop(), exit(), Ctrl-Z, and each fatal signal, crashes included. There is one terminal per process, for the main
+ * thread only. */
 #pragma once
 
 #include <poll.h>

@@ -4,24 +4,24 @@
 
 #include <unistd.h>
 
-static bool says(struct row row, enum field field, const char *word)
+static bool field_equals(struct row row, enum field field, const char *word)
 {
     return text_equal(row_text(row, field), text_of(word));
 }
 
 static bool is_lost(struct row row)
 {
-    return says(row, F_state, "LOST");
+    return field_equals(row, F_state, "LOST");
 }
 
 static bool has_path(struct row row)
 {
-    return row_text(row, F_path).n && !says(row, F_kind, "unnamed");
+    return row_text(row, F_path).n && !field_equals(row, F_kind, "unnamed");
 }
 
 static bool is_file(struct row row)
 {
-    return says(row, F_kind, "file");
+    return field_equals(row, F_kind, "file");
 }
 
 static bool is_mounted_here(struct row row)
@@ -29,7 +29,7 @@ static bool is_mounted_here(struct row row)
     char host[64] = "";
     struct text mount = row_text(row, F_mount);
     gethostname(host, sizeof(host) - 1);
-    return says(row, F_name, host) && mount.n && mount.p[0] == '/';
+    return field_equals(row, F_name, host) && mount.n && mount.p[0] == '/';
 }
 
 static bool responds_here(struct row row)
@@ -39,7 +39,7 @@ static bool responds_here(struct row row)
 
 static bool is_draining(struct row row)
 {
-    return says(row, F_state, "draining");
+    return field_equals(row, F_state, "draining");
 }
 
 static bool can_drain(struct row row)
@@ -49,37 +49,37 @@ static bool can_drain(struct row row)
 
 static bool leads(struct row row)
 {
-    return says(row, F_state, "leader");
+    return field_equals(row, F_state, "leader");
 }
 
 static bool can_lead(struct row row)
 {
-    return says(row, F_state, "follower") && says(row, F_kind, "voter");
+    return field_equals(row, F_state, "follower") && field_equals(row, F_kind, "voter");
 }
 
 static bool is_learner(struct row row)
 {
-    return says(row, F_state, "follower") && says(row, F_kind, "learner");
+    return field_equals(row, F_state, "follower") && field_equals(row, F_kind, "learner");
 }
 
 static bool is_problem(struct row row)
 {
-    return says(row, F_kind, "health");
+    return field_equals(row, F_kind, "health");
 }
 
 static bool is_active(struct row row)
 {
-    return says(row, F_state, "active");
+    return field_equals(row, F_state, "active");
 }
 
 static bool is_muted(struct row row)
 {
-    return says(row, F_state, "muted");
+    return field_equals(row, F_state, "muted");
 }
 
 static bool is_paused(struct row row)
 {
-    return says(row, F_state, "paused");
+    return field_equals(row, F_state, "paused");
 }
 
 static bool is_blocked(struct row row)
@@ -95,12 +95,13 @@ static bool is_written(struct row row)
 
 static bool can_retry(struct row row)
 {
-    return says(row, F_state, "failed") || says(row, F_state, "partial") || says(row, F_state, "cancelled");
+    return field_equals(row, F_state, "failed") || field_equals(row, F_state, "partial") ||
+           field_equals(row, F_state, "cancelled");
 }
 
 static bool can_cancel(struct row row)
 {
-    return !can_retry(row) && !says(row, F_state, "done") && !says(row, F_state, "cancelling");
+    return !can_retry(row) && !field_equals(row, F_state, "done") && !field_equals(row, F_state, "cancelling");
 }
 
 static bool can_pause(struct row row)
