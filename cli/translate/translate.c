@@ -94,8 +94,8 @@ static struct text next_word(const char **p)
 
 /* ---- matching rows ---- */
 
-/* Returns whether an option matches a pattern. The pattern is NAME, NAME= for any value, or NAME=VALUE. A value that
- * is not read yet matches. */
+/* Returns whether an option matches a pattern. The pattern is NAME, NAME= for any value, or NAME=VALUE. An option whose
+ * value has not been read yet matches by its name alone. */
 static bool option_is(const struct token *t, struct text pattern)
 {
     const char *equals = memchr(pattern.p, '=', pattern.n);
@@ -209,7 +209,8 @@ static void read_key(struct token *t)
     }
 }
 
-/* Adds the option in word, which next follows. Returns whether next is its value. */
+/* Adds the option in `word` to the line's tokens. Returns whether it has taken the following word, `next`, as its
+ * value. */
 static bool add_option(struct line *l, char *word, char *next)
 {
     const bool is_long = word[1] == '-';
@@ -249,8 +250,8 @@ static void split(struct line *l, char **words)
 
 /* ---- paths ---- */
 
-/* Returns whether this host lacks even the first directory of the path. readlink() sends no request to a mount,
- * which may hang. */
+/* Returns whether this host lacks even the first directory of the path. It tests with readlink(), which sends no
+ * request to a mount there, since the mount may hang. */
 static bool is_foreign(const char *path)
 {
     char top[PATH_MAX], target[1];
@@ -293,10 +294,12 @@ static bool lacks_colon(struct line *l, const struct line_row *row, const char *
     }
 }
 
-/* Gives the paths their colon. Returns whether one of them was spelled as in the Rust Curvine. */
+/* Adds the leading colon to the arguments that are paths of the namespace. Returns whether one of them was spelled as
+ * in the Rust Curvine. */
 static bool translate_paths(struct line *l, const struct line_row *row)
 {
-    /* cv fs setxattr stores its VALUE as typed, and reads its URL through cli_path(). */
+    /* Skip a command with a VALUE argument, such as cv fs setxattr, which must store it unchanged. That command
+     * translates its own URL through cli_path(). */
     const bool takes_paths =
         row || (l->command && (strstr(l->command->args, "PATH") || strstr(l->command->args, ":/")) &&
                 !strstr(l->command->args, "VALUE"));
@@ -366,7 +369,7 @@ static bool is_rust_option(const struct line *l, const struct token *t)
 {
     if (!text_equal(t->name, TEXT("--conf")))
         return rust_option_of(l, t);
-    const char *dot = t->value ? strrchr(t->value, '.') : NULL; /* with a YAML file, --conf is short for --config */
+    const char *dot = t->value ? strrchr(t->value, '.') : NULL; /* with a YAML file, --conf abbreviates our --config */
     return dot && strcmp(dot, ".toml") == 0;
 }
 
