@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv trash list, purge and keep. */
+/* cv trash list, purge and keep show the removed files in the trash, delete them for good, and set how long they
+ * stay. */
 #include <errno.h>
 #include <sys/stat.h>
 

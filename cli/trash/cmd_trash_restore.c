@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * cv trash restore: restores the newest entry of each path. Directories go first, one by one, and a thread pool
- * restores the files. Nothing is overwritten, so after an interruption the same command does the rest.
- */
+/* cv trash restore brings removed files back from the trash, using the newest entry of each path. Directories go first,
+ * one by one, and a thread pool restores the files. Nothing is overwritten, so after an interruption the same command
+ * does the rest. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +24,7 @@ struct restore {
     struct thread_pool pool;
     struct buf directory; /* the last directory looked up, and its inode */
     uint64_t directory_inode;
-    _Atomic uint64_t taken; /* entries whose name is taken */
+    _Atomic uint64_t taken; /* entries not restored because their name exists */
 };
 
 struct task {
@@ -66,8 +65,8 @@ static bool choose(const struct trash *t, struct trash_entries *l)
     return any;
 }
 
-/* Looks up a directory without following symlinks: a user who put one in a directory's place must not receive the
- * files of others. */
+/* Looks up a directory without following symlinks. Otherwise a user could replace the directory by a symlink, and
+ * receive the restored files of others. */
 static int find_directory(struct restore *x, struct text path, uint64_t *ret)
 {
     const struct text last = {(const char *)x->directory.p, (uint32_t)x->directory.n};

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shared by the commands of cv trash: options, paths and the session. */
+/* Parses the options and paths of the cv trash commands, and opens their session (trash.h). */
 #include "cli/trash/trash.h"
 
 #include <errno.h>

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv trash. The master identifies an entry by its directory's inode and its name, so the command builds the paths.
+ * cv trash lists, restores and purges removed files. The master identifies an entry by its directory's inode and its
+ * name, so the command builds the paths.
  *
  *      cmd_trash.c          list, purge, keep        cmd_trash_restore.c  restore
  *      trash_entries.c      the entries of an attachment, with their paths
@@ -46,7 +47,7 @@ struct trash_entries {
 /* Silently purges all entries of a path, before its attachment is detached. Returns the status. */
 int trash_empty(struct cli *cli, const char *argument);
 
-/* Prints a notice if the trash of this attachment keeps no saved files. */
+/* Prints a notice if this attachment's trash does not keep the files that its store already has. */
 void trash_print_limit(struct cli *cli, const struct rec_attachment *m);
 void trash_print_limit_at(struct cli *cli, struct curvine *cv, const char *path);
 

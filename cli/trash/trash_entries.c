@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Loads the trash of an attachment and finds the path of each entry: through removed directories, then through those that exist. */
+/* Loads the trash of an attachment, and finds the path of each entry. It follows an entry's parents upwards, first
+ * through removed directories, and then through those that exist. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -52,7 +53,8 @@ static int remember(struct finder *f, uint64_t inode, uint64_t parent, struct te
     return 0;
 }
 
-/* Remembers all subdirectories of this directory. With ret_parent, only finds its parent. */
+/* Records the names of all subdirectories of this directory. If ret_parent is not NULL, it only finds the directory's
+ * parent instead. */
 static int read_directory(struct finder *f, uint64_t inode, uint64_t *ret_parent)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -76,8 +78,8 @@ static int read_directory(struct finder *f, uint64_t inode, uint64_t *ret_parent
     return 0;
 }
 
-/* Records the directories on the way to the requested path. A key for a subtree cannot list the directories above
- * it. The requested path supplies their names. */
+/* Records the directories along the path that the user has given, with their names from that path. They may not be
+ * found by listing, since a key that is restricted to a subtree cannot list the directories above it. */
 static int remember_way(struct finder *f)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -153,7 +155,8 @@ static int add_entry(struct finder *f, struct trash_entries *l, const struct rec
     return S_ISDIR(e->attr.mode) ? remember(f, e->attr.inode, e->parent, e->name) : 0;
 }
 
-/* A directory is removed after all its contents, so no path needs an entry before first_ns. */
+/* Loads only the entries that were removed since first_ns. Their paths need no earlier entries, because a directory is
+ * removed after all its contents. */
 int trash_entries_load(struct trash *t, const struct rec_attachment *attachment, struct trash_entries *ret)
 {
     struct finder f cleanup(finder_fini) = {.t = t, .attachment = attachment};
