@@ -16,8 +16,8 @@
  *         return cli_print(cli, out);
  *     }
  *
- * A command runs on one thread, unless it uses a thread pool (base/thread_pool.h). Results go to stdout, in the requested format
- * (cli/out/out.h); everything else to stderr. Each line calls those below it:
+ * A command runs on one thread, unless it uses a thread pool (base/thread_pool.h). Results go to stdout, in the
+ * requested format (cli/out/out.h); everything else to stderr. Each line calls those below it:
  *
  *      cv.c            main: which command, and its function
  *      translate/      rewrites cv:// URLs and the lines of the Rust Curvine
@@ -29,7 +29,7 @@
  *      cli_usage.c     wrong usage, deadlines
  *      cli_help.c      help                              cli_say.c  results, what failed
  *      cli_which.c     which cluster is meant, and how messages name it
- *      cli_commands.c  the table of commands, and of habits
+ *      cli_commands.c  the table of commands, and of their aliases
  *      units.c         numbers without a unit
  *      out/            tables and records in their four forms
  */
@@ -59,7 +59,7 @@ struct cli_command {
     const char *examples; /* lines that run as they are */
 };
 
-/* The group of commands that work but are not taught, because another one does their job. */
+/* The help group of older command names. They still work, but help recommends other commands for the same job. */
 #define CLI_OLDER "Older spellings"
 
 /* The table of commands, in the order of commands.def. A row whose name is NULL ends it. */
@@ -94,8 +94,9 @@ struct cli {
 /* Runs cv. `sections` has all option tables of curvine.yaml. Returns the exit status. */
 int cli_main(int argc, char **argv, const struct option_section *const *sections);
 
-/* Rewrites cv:// URLs and the lines of the Rust Curvine (cli/habits.def). The words begin with the program's name
- * and end with NULL. Returns CLI_OK with a new array, which the caller frees, or reports why cv refuses the line. */
+/* Rewrites cv:// URLs, and command lines written for the Rust project named Curvine, into cv's own syntax
+ * (cli/habits.def). The words begin with the program's name and end with NULL. Returns CLI_OK with a new array, which
+ * the caller frees, or reports why cv refuses the line. */
 int cli_translate(struct cli *cli, int *count, char ***words);
 
 /* Parses the flags in the words after argv[0], and calls the command's function. A command may use this to run
@@ -119,8 +120,8 @@ const char *cli_hint(struct cli *cli, int r);
  * CLI_UNREACHABLE if r means that nobody responds, or else CLI_FAILED. */
 int cli_fail(struct cli *cli, int r, const char *hint, const char *format, ...) __attribute__((format(printf, 4, 5)));
 
-/* Returns `text` with the current cluster named in each cv command that it recommends: "cv raft status" becomes "cv
- * --dir /x raft status". The result is valid until the program ends. */
+/* Returns `text` with the options that select the current cluster added to each cv command in it: "cv raft status"
+ * becomes "cv --dir /x raft status". The result is valid until the program ends. */
 const char *cli_typed(struct cli *cli, const char *text);
 
 /* Prints a message on stderr, after passing it through cli_typed(). */
@@ -137,10 +138,10 @@ int cli_print(struct cli *cli, struct out *o);
  *     struct out *o = cli_flow(cli, columns, array_size(columns));
  *     for (...; r == 0; ...) {
  *         out_text(o, name); ...
- *         r = out_error(o);                          nobody reads on, or no memory: cli_print() says so
+ *         r = out_error(o);                          a closed pipe, or no memory: cli_print() handles that
  *     }
  *     if (r < 0 && out_error(o) == 0) {
- *         cli_abandon(o);                            what is on stdout already becomes a whole document
+ *         cli_abandon(o);                            closes the document that was begun on stdout
  *         return cli_fail(cli, r, ...);
  *     }
  *     return cli_print(cli, o);

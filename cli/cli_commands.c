@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The table of commands without their functions (those are in cv.c): finds a command, and names similar to an unknown
- * one.
- */
+/* Builds cv's table of commands and flags from commands.def, and looks up a command by its name or an alias. It also
+ * finds the advice for a command or option that cv lacks. The commands' functions are in cv.c. */
 #include <errno.h>
 #include <string.h>
 
@@ -129,7 +127,7 @@ bool cli_is_of_family(const struct cli_command *c, const char *name)
     return word_is(c->name, 0, name);
 }
 
-/* ---- habits ----------------------------------------------------------------------------------------------------------------- */
+/* ---- aliases and advice for what people type by habit (habits.def) ----------------------------------------------- */
 
 enum habit_kind { HABIT_SAME, HABIT_COMMAND, HABIT_OPTION };
 

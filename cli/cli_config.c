@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the configuration for a command. */
+/* Reads the configuration for a command of cv, from the defaults, curvine.yaml and the global options. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,8 @@
 #include "auth/auth_ring.h"
 #include "cli/cli.h"
 
-/* Returns false for the commands that must work on a host whose key is missing or damaged. */
+/* Returns whether the command needs the key file. It does not if it must work on a host whose key is missing or
+ * damaged. */
 static bool needs_keys(const struct cli *cli)
 {
     static const char *const without[] = {"config check", "config show", "config diff", "config explain", "auth init"};

@@ -143,7 +143,7 @@ static void print_others(const struct cli_command *c, FILE *to)
 void cli_help_command(const struct cli_command *c, FILE *to)
 {
     const bool family = cli_is_family(c->name), older = strcmp(c->group, CLI_OLDER) == 0;
-    if (family && older) { /* the user most likely means the family */
+    if (family && older) { /* the user most likely wants the subcommands, not the older command */
         fprintf(to, "Commands of cv %s:\n\n", c->name);
         print_others(c, to);
         fprintf(to, "\nAn older spelling:\n\n");

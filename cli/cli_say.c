@@ -73,7 +73,7 @@ int cli_fail(struct cli *cli, int r, const char *hint, const char *format, ...)
 }
 
 /* Returns the exit status for the result r of writing to stdout. */
-static int written(struct cli *cli, int r)
+static int status_of_write(struct cli *cli, int r)
 {
     if (r == -EPIPE) { /* a reader such as head has closed the pipe */
         clearerr(stdout);
@@ -100,7 +100,7 @@ int cli_print(struct cli *cli, struct out *o)
 {
     int r = out_print(o, stdout, cli->form, cli->colour);
     out_free(o);
-    return written(cli, r);
+    return status_of_write(cli, r);
 }
 
 int cli_printed(struct cli *cli, int r)
@@ -108,12 +108,12 @@ int cli_printed(struct cli *cli, int r)
     errno = 0;
     if (r == 0 && fflush(stdout) != 0)
         r = errno ? -errno : -EIO;
-    return written(cli, r);
+    return status_of_write(cli, r);
 }
 
 int cli_write(struct cli *cli, const struct buf *text)
 {
     errno = 0;
     bool good = fwrite(text->p, 1, text->n, stdout) == text->n && fflush(stdout) == 0;
-    return written(cli, good ? 0 : errno ? -errno : -EIO);
+    return status_of_write(cli, good ? 0 : errno ? -errno : -EIO);
 }

@@ -19,7 +19,8 @@ static void on_deadline(int signal_number)
     _exit(CLI_FAILED);
 }
 
-/* Commands keep the deadline themselves. This alarm ends a call that still hangs, as on a dead mount or name server. */
+/* Sets an alarm that ends cv one second after --timeout. Commands normally keep the deadline themselves. The alarm is
+ * for a call that hangs, as on a dead mount or name server. */
 static void arm_deadline(const struct cli *cli)
 {
     uint64_t ms = cli->timeout_ms + 1000;
@@ -45,7 +46,7 @@ int cli_usage(struct cli *cli, const char *format, ...)
     va_start(args, format);
     char *text cleanup(freep) = printable_format(format, args);
     va_end(args);
-    /* raw: it is escaped already */
+    /* raw: the text is escaped already */
     fprintf(stderr, "cv%s%s: %s", name ? " " : "", name ? name : "", text ? cli_typed(cli, text) : "wrong usage");
     if (name)
         print_text(stderr, "\nUsage: cv %s%s%s\nMore: cv help %s\n", name, *cli->command->args ? " " : "",
@@ -85,7 +86,7 @@ int cli_unknown(struct cli *cli, char **words)
     }
     print_text(stderr, "cv: unknown command '%s%s%s'", words[0], member ? " " : "", member ? words[1] : "");
     if (advice)
-        fprintf(stderr, "\n  try: %s", cli_typed(cli, advice)); /* raw: from habits.def */
+        fprintf(stderr, "\n  try: %s", cli_typed(cli, advice)); /* raw: text of habits.def needs no escaping */
     else if (near.word)
         print_text(stderr, ", did you mean '%s'?", name_typed(cli, member ? words[0] : "", near.word));
     print_text(stderr, "\nMore: cv help %s\n", member ? words[0] : "all");

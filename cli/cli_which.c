@@ -121,9 +121,9 @@ static size_t command_at(const char *p, bool *ret_local)
     return used == 2 ? n + 1 + more : n;
 }
 
-/* Returns the length of the quoted name at p, or 1. A name stays unchanged even if it reads like a command. p[-1] must
- * exist. */
-static size_t step_at(const char *p)
+/* Returns how far to advance from p: past a whole quoted name, or else one byte. So a quoted name is not rewritten,
+ * even if it reads like a command. p[-1] must exist. */
+static size_t skip_length(const char *p)
 {
     const char *end = *p == '\'' && strchr(" :=/$", p[-1]) && strncmp(p, "'cv ", 4) != 0 ? strchr(p + 1, '\'') : NULL;
     while (end && strncmp(end, "'\\''", 4) == 0)
@@ -131,11 +131,11 @@ static size_t step_at(const char *p)
     return end && !memchr(p, '\n', (size_t)(end - p)) ? (size_t)(end - p) + 1 : 1;
 }
 
-/* Returns whether the rest of the command at p already names a cluster. */
-static bool names_one(const char *p)
+/* Returns whether the rest of the command at p already has an option that selects a cluster. */
+static bool selects_cluster(const char *p)
 {
     static const char *const options[] = {" --dir", " --cluster ", " --config"};
-    for (; *p && !strchr(";,()\n", *p); p += step_at(p))
+    for (; *p && !strchr(";,()\n", *p); p += skip_length(p))
         for (size_t i = 0; i < array_size(options); i++)
             if (strncmp(p, options[i], strlen(options[i])) == 0)
                 return true;
@@ -151,7 +151,8 @@ const char *cli_typed(struct cli *cli, const char *text)
     for (const char *p = text; r == 0 && *p;) {
         bool local = false, begins = p == text || !(isalnum((unsigned char)p[-1]) || strchr("-/_.", p[-1]));
         size_t n = begins && strncmp(p, "cv ", 3) == 0 ? command_at(p + 3, &local) : 0;
-        if (n && p[3 + n] != ':' && !names_one(p + 3 + n)) { /* "cv mount: ..." is a message's prefix */
+        if (n && p[3 + n] != ':' &&
+            !selects_cluster(p + 3 + n)) { /* "cv mount: ..." is a message's prefix, not a command */
             if (in_pod && (p - text < 3 || strncmp(p - 3, "-- ", 3) != 0))
                 r = buf_printf(&b, "kubectl -n %s exec deploy/%s -- ", SHELL(pods.space), SHELL(pods.controller));
             r = r ?: buf_append(&b, p, local ? n + 3 : 2);
@@ -159,7 +160,7 @@ const char *cli_typed(struct cli *cli, const char *text)
             r = r || local ? r : buf_append(&b, p + 2, n + 1);
             p += 3 + n;
         } else {
-            n = p == text ? 1 : step_at(p);
+            n = p == text ? 1 : skip_length(p);
             r = buf_append(&b, p, n);
             p += n;
         }

@@ -76,7 +76,7 @@ int cli_expected(struct cli *cli, const struct flag *f, const char *expected)
 struct grammar {
     struct option names[NAMES_MAX + 1];
     const struct flag_row *rows[NAMES_MAX]; /* the row of each long name */
-    unsigned count, own;                    /* the command's `own` flags come before the global ones */
+    unsigned count, own;                    /* the first `own` names are the command's flags; the global ones follow */
     char letters[128];
     bool one_dash;
 };
@@ -139,7 +139,7 @@ static int refuse(struct cli *cli, const struct grammar *g, const char *word, bo
     const char letter[] = {'-', (char)optopt, 0}, *typed = is_name ? word : letter;
     if (lacks_value)
         return cli_usage(cli, "%s needs a value", typed);
-    const int n = is_name ? (int)strcspn(typed, "=") : 2; /* without the value, which may be a secret */
+    const int n = is_name ? (int)strcspn(typed, "=") : 2; /* the length without "=VALUE", which may be a secret */
     const char *advice = cli_option_advice(cli->command, typed);
     if (advice)
         return cli_usage(cli, "unknown option %.*s; %s", n, typed, advice);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The flags of a command: their rows in commands.def, and their typed values. cv parses them before it runs the
- * command. */
+/* Parses the flags of a cv command against its rows in commands.def, and gives the command their values. cv parses them
+ * before it runs the command. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Limits that a row checks, and that its command relies on. */
+/* Bounds of flags' values. The rows of commands.def enforce them, and the commands rely on them. */
 #define BENCH_PAGE        4096u /* the size of random reads and writes; other sizes are multiples of it */
 #define BENCH_RUNS_MAX    15
 #define BENCH_THREADS_MAX 256
@@ -14,7 +14,7 @@
 #define DU_DEPTH_MAX      64
 #define LOCAL_MASTERS_MAX 5
 #define LOCAL_WORKERS_MAX 9
-#define LOG_LINES_MAX     2000 /* so many log lines fit into a response */
+#define LOG_LINES_MAX     2000 /* this many log lines fit into a response */
 
 struct cli;
 
@@ -30,12 +30,12 @@ struct flag_row {
 
     const char *alias;     /* a second name, which is hidden */
     const char *parameter; /* the flag means --param PARAMETER=VALUE, and commands find it as "param" */
-    /* For a flag that shares a letter with a global flag: returns whether the value is for this one. The global flag
-     * gets the others. */
+    /* For a flag that shares its letter with a global flag: returns whether a value is meant for this flag. Other
+     * values go to the global flag. */
     bool (*owns)(const char *value);
     bool once;     /* the flag must not be repeated */
-    bool digits;   /* "-25" means this flag with the number 25, and with no text */
-    bool one_dash; /* all names of this command work with one dash too */
+    bool digits;   /* a bare number such as "-25" sets this flag, as in head -25 */
+    bool one_dash; /* all long flags of this command also work with one dash */
 };
 #define for_each_row(row, table) for (const struct flag_row *row = (table); row->letters; row++)
 
@@ -43,7 +43,7 @@ struct flag_row {
  * flag wins. */
 extern const struct flag_row cli_global_flags[];
 
-/* A flag as it was typed. */
+/* One flag that the user has given on the command line. */
 struct flag {
     const struct flag_row *row;
     char *value;
@@ -57,13 +57,13 @@ struct flag {
  */
 bool cli_read_flags(struct cli *cli, int *argc, char ***argv, int *ret_status);
 
-/* Iterates over the typed flags. names is one long name, or several with blanks between them. A flag of another
- * command counts as not typed. */
+/* Iterates over the flags on the command line that have one of `names`, which are long names separated by blanks. A
+ * name that this command does not have matches nothing. */
 const struct flag *cli_next_flag(const struct cli *cli, const char *names, const struct flag *after);
 #define for_each_flag(f, cli, names) for (const struct flag *f = NULL; (f = cli_next_flag(cli, names, f));)
 
-/* Return a typed flag or its value, from the last occurrence if it is repeated. NULL means that the flag was not
- * typed. */
+/* Return a flag of the command line, or its value. Of a repeated flag, the last one counts. NULL means that the user
+ * has not given the flag. */
 const struct flag *cli_flag(const struct cli *cli, const char *names);
 char *cli_value(const struct cli *cli, const char *names);
 uint64_t cli_number(const struct cli *cli, const char *names, uint64_t otherwise);

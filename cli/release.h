@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The Helm release in whose pod cv runs. The chart writes the file "kubernetes" beside curvine.yaml. */
+/* Detects whether cv runs in a pod of a Helm release, so that its advice can use kubectl. The chart describes the
+ * release in the file "kubernetes" beside curvine.yaml. */
 #pragma once
 
 #include "cli/cli.h"
@@ -7,7 +8,7 @@
 struct release {
     char space[64], name[64]; /* the release's namespace and name, both with only the characters of a host name */
     unsigned masters;         /* the number of master pods; 0: the cluster runs elsewhere */
-    char controller[64];      /* the Deployment in which people type cv */
+    char controller[64];      /* the Deployment whose pod users run cv in */
 };
 
 /* Returns whether cv runs in a pod of a Helm release, and describes it in *ret, which may be NULL. */

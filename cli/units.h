@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Times and sizes as users type them. Numbers without a unit count milliseconds or bytes, which few people mean. 0 needs no unit. */
+/* Parses and checks the times and sizes that users type. A number without a unit counts milliseconds or bytes, which
+ * few people mean, so cv warns of it. 0 needs no unit. */
 #pragma once
 
 #include <stdbool.h>
