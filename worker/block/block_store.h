@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Block store: what a worker keeps in one directory. docs/internals/worker.md draws the directory, the states of a chunk
- * and what is synced when; worker/block/disk/block_format.h is what is on disk.
+ * The block store keeps a worker's cached and written file data in one directory of a disk. docs/internals/worker.md
+ * draws the directory, the states of a chunk and what is synced when; worker/block/disk/block_format.h is what is on
+ * disk.
  *
  * Data is named (inode, block index, version). A block is a range of a file (default 64 MiB, see block_bytes);
  * it is kept in chunks of 1 MiB, each absent, open (being written in place, no CRC promised) or checksummed (a CRC32C
@@ -16,7 +17,8 @@
  * Threads: every function may be called from any thread. Those marked BLOCKING do disk I/O (or wait for a thread
  * that does) and belong on an I/O thread. The others take one short lock, never wait for the disk, and return
  * -CV_NOT_PREPARED when the response is not in memory: call the blocking function named beside them, then try again.
- * The store has no threads of its own: block_store_maintain() is to be called about once a second, block_store_flow() may be.
+ * The store has no threads of its own: block_store_maintain() is to be called about once a second, block_store_flow()
+ * may be.
  *
  * Errors every function may return: -CV_BAD_CHECKSUM the index is damaged (block_store_open() heals it: close and
  * open again); -EIO and friends from the disk; -CV_STOPPING the directory left service (status.failed says why).
@@ -68,8 +70,8 @@ static inline uint64_t block_first_file_id(uint32_t directory_id)
     return (directory_id > 1 ? (directory_id - 1ull) << BLOCK_DIRECTORY_SHIFT : 0) + 1;
 }
 
-/* Make path (an existing, empty directory) a store's directory. BLOCKING.
- * Errors: -CV_ALREADY_FORMATTED; -ENOTEMPTY; -EOPNOTSUPP the file system cannot punch holes. */
+/* Format `path`, an existing and empty directory, as a block store. BLOCKING. Errors: -CV_ALREADY_FORMATTED;
+ * -ENOTEMPTY; -EOPNOTSUPP the file system cannot punch holes. */
 int block_store_format(const char *path, const struct block_identity_options *o);
 
 /* Remove all files of a closed store from its directory. BLOCKING. */
@@ -105,9 +107,10 @@ struct block_store_options {
     void *arg;
 };
 
-/* Open a formatted directory. Walks nothing, whatever the number of files; heals a damaged index (clean data is
- * forgotten, written data kept and what cannot be attributed reported in status.lost_blocks). BLOCKING.
- * Errors: -CV_NOT_FORMATTED; -CV_WRONG_CLUSTER (or worker); -CV_LOCKED another process has it; -CV_FORMAT_TOO_NEW. */
+/* Open a formatted directory. This scans no folders, however many files there are. A damaged index is rebuilt: clean
+ * data is forgotten, written data is kept, and written data whose rows are lost is counted in status.lost_blocks.
+ * BLOCKING. Errors: -CV_NOT_FORMATTED; -CV_WRONG_CLUSTER (or worker); -CV_LOCKED another process has the directory;
+ * -CV_FORMAT_TOO_NEW. */
 int block_store_open(const struct block_store_options *o, struct block_store **ret);
 
 /* Sync and close. Nothing may be in use: reads, fills and writes have ended. NULL is fine. BLOCKING. */
@@ -145,15 +148,16 @@ uint64_t block_store_free_space(struct block_store *s, uint64_t unevictable);
 bool block_store_full(struct block_store *s);
 
 struct block_store_status {
-    uint64_t capacity_bytes, used_bytes, reserved_bytes; /* used + reserved <= capacity, always */
-    uint64_t left_bytes;                                 /* part of used: unlinked files whose descriptors are out */
+    uint64_t capacity_bytes, used_bytes, reserved_bytes; /* used + reserved never exceeds the capacity */
+    uint64_t left_bytes;                                 /* part of used: unlinked files that clients still have open */
     uint64_t warm_bytes;                                 /* part of used: clean data that eviction takes last */
     uint64_t size_bytes;                                 /* the configured capacity */
-    /* The parts of the capacity that the file system has space for: beside the reserve, and with the reserve that written data may take.
-     * Users see these. They follow every other program on the disk, so neither placement nor the watermarks may follow them. */
+    /* The capacity, limited by the file system's free space. usable_bytes leaves the whole reserve free; writable_bytes
+     * includes the part of the reserve that written data may take. Both are for display. They change with every other
+     * program on the disk, so placement and eviction watermarks must not depend on them. */
     uint64_t usable_bytes, writable_bytes;
     uint64_t resident_blocks, resident_files, open_files, memory_bytes;
-    uint64_t hits, misses, prepares; /* block_read_begin(): found, absent, not in memory */
+    uint64_t hits, misses, prepares; /* results of block_read_begin(): data found; data absent; state not in memory */
     uint64_t filled_bytes, evicted_bytes, written_bytes, verified_bytes;
     uint64_t damaged_chunks, lost_blocks; /* found damaged since start; written blocks lost with the index */
     uint64_t file_opens, file_syncs;
@@ -161,20 +165,22 @@ struct block_store_status {
 };
 void block_store_status(struct block_store *s, struct block_store_status *ret);
 
-/* A file operation in the directory gave error r while doing `what`. If that condemns the disk (base/disk_error.h), the directory leaves
- * service. Any other error is only logged, and the caller's request fails. Returns r. */
+/* Report that a file operation in the directory gave error r while doing `what`. If the error means that the disk has
+ * failed (base/disk_error.h), the directory leaves service. Any other error is only logged, and the caller's request
+ * fails. Returns r. */
 int block_store_io_error(struct block_store *s, int r, const char *what);
 
-/* Take the directory out of service whatever r is: it is gone or hangs, or only a new open can make memory, index and files agree again.
- * Logs once. Returns r. */
+/* Take the directory out of service, whatever the error r is. Call it when the directory is gone or hangs, or when only
+ * reopening can make memory, index and files agree again. Logs once. Returns r. */
 int block_store_fail(struct block_store *s, int r, const char *what);
 
 /* Has the index run out of space? Then reads go on, new changes give -CV_NO_SPACE, and changes that have begun wait, as do syncs. */
 bool block_store_index_is_full(struct block_store *s);
-/* Changes that wait for a full index fail the store from now on. */
+/* Stop waiting for space in a full index: from now on, a change that would wait takes the store out of service. */
 void block_store_stop_waiting(struct block_store *s);
 
-/* The store holds no byte of an inode from this offset on, because the file system or RLIMIT_FSIZE allows no larger file. Whole chunks. */
+/* Returns the largest file size that the file system and RLIMIT_FSIZE allow, rounded down to whole chunks. The store
+ * keeps no byte of an inode beyond it. */
 uint64_t block_store_file_bytes_max(const struct block_store *s);
 
 /* Set how many stores share the descriptors that this process may have open. */
@@ -193,8 +199,8 @@ uint64_t block_store_changes(struct block_store *s);
 /* Bytes stored for one attachment. BLOCKING. */
 int block_store_attachment_bytes(struct block_store *s, uint32_t attachment, uint64_t *ret);
 
-/* The stored blocks, in order of (inode, index): up to max blocks after *cursor, which is moved. For reports and orphan
- * proposals. Returns the number, 0 at the end. Start with a cursor of zeros. BLOCKING. */
+/* List up to max stored blocks after *cursor, in order of (inode, index), and advance the cursor. Reports and the
+ * search for orphaned blocks use this. Returns the number, 0 at the end. Start with a cursor of zeros. BLOCKING. */
 struct block_cursor {
     uint64_t inode;
     uint32_t index;
@@ -210,7 +216,7 @@ int block_store_list(struct block_store *s, struct block_cursor *cursor, struct 
 
 /* Space that cannot be evicted. */
 struct block_unevictable {
-    uint64_t dirty;  /* bytes charged for written chunks, whose data exists nowhere else */
+    uint64_t dirty;  /* the disk space of written chunks, whose data exists nowhere else */
     uint64_t pinned; /* the length of pinned blocks */
     /* Called for each amount that is added to `dirty`; may be NULL. */
     int (*each_dirty)(struct block_unevictable *sum, uint32_t attachment, uint64_t bytes);
@@ -219,16 +225,18 @@ struct block_unevictable {
  * the sums, as of about now. Returns the number of blocks scanned, 0 at the end. BLOCKING. */
 int block_store_unevictable(struct block_store *s, struct block_cursor *cursor, int max, struct block_unevictable *sum);
 
-/* Forget an inode: all of it (its removal is committed), or only what is clean and not pinned (free). Descriptors
- * that are out keep their bytes charged. BLOCKING. Errors: -CV_BUSY something of it is being filled or written.
- * DELETED is ALL without a sync, for an inode that nobody reads again. A power cut before the next block_store_sync_index() may
- * bring its rows back without their file: remove it again then. */
+/* Delete an inode's data. ALL deletes everything, after the master has committed the file's removal. CLEAN deletes only
+ * what is clean and not pinned (cv free). Files that clients have open still count as used space. DELETED is ALL
+ * without a sync, for an inode that nobody reads again. A power cut before the next block_store_sync_index() may bring
+ * its rows back without their file: remove it again then. BLOCKING. Errors: -CV_BUSY a part of the inode is being
+ * filled or written. */
 enum block_remove_what { BLOCK_REMOVE_ALL, BLOCK_REMOVE_CLEAN, BLOCK_REMOVE_DELETED };
 int block_store_remove(struct block_store *s, uint64_t inode, enum block_remove_what what);
 
-/* The inode was truncated to size under this epoch (committed): forget its blocks that begin at or after size, written
- * data too, unless they were granted anew since (a higher epoch). A written block in which the end lies is truncated
- * there. Descriptors that are out see zeros. BLOCKING. Errors: -CV_BUSY as block_store_remove(), or being read. */
+/* Apply a committed truncation of the inode to `size`, made under this epoch. Blocks that begin at or after size are
+ * deleted, written data too, unless they have a higher epoch. A written block that contains the new end is truncated
+ * there. Clients that have a descriptor see zeros. BLOCKING. Errors: -CV_BUSY as block_store_remove(), or a block is
+ * being read. */
 int block_store_truncate(struct block_store *s, uint64_t inode, uint64_t size, uint64_t epoch);
 
 /* Forget one block, written data too, if it still has this version and epoch. BLOCKING. Errors: -ESTALE it has changed;
@@ -240,10 +248,12 @@ int block_store_forget(struct block_store *s, const struct block_key *key, uint6
  * either). A clean one is forgotten at once. BLOCKING. Errors: as block_store_forget(). */
 int block_store_give_up(struct block_store *s, const struct block_key *key, uint64_t epoch);
 
-/* Drop one block if it is clean and not pinned; a file whose descriptors are out goes as a whole. BLOCKING. Errors: -CV_BUSY. */
+/* Drop one block if it is clean and not pinned. If clients have descriptors of its file, the whole file is dropped.
+ * BLOCKING. Errors: -CV_BUSY. */
 int block_store_drop_clean(struct block_store *s, uint64_t inode, uint32_t index);
 
-/* Pin or unpin what is cached of an inode now (later fills: flag BLOCK_FILL_PINNED). BLOCKING. */
+/* Pin or unpin the inode's cached blocks, to protect them from eviction. Later fills need the flag BLOCK_FILL_PINNED.
+ * BLOCKING. */
 int block_store_pin(struct block_store *s, uint64_t inode, bool pinned);
 
 /* ---- how blocks are used ---- */
@@ -260,7 +270,7 @@ enum block_heat_change { BLOCK_HEAT_COOLER, BLOCK_HEAT_HOT };
 void block_store_set_heat(struct block_store *s, uint64_t inode, uint32_t index, enum block_heat_change how);
 
 struct block_usage {
-    uint64_t bytes; /* the space that the block is charged */
+    uint64_t bytes; /* the disk space that is accounted to the block */
     uint32_t
         /* Wall clock time of the block's last read or fetch. If the store has forgotten that: the last change of its
          * file. */
@@ -274,7 +284,8 @@ int block_store_usage(struct block_store *s, uint64_t inode, uint32_t index,
 
 /* ---- presence ---- */
 
-/* Bit c of each word stands for chunk c of the block. In an exported file only damage takes bits from readable. */
+/* The state of a block's chunks. Bit c of each mask stands for chunk c. If clients have descriptors of the file, a
+ * chunk leaves `readable` only when it is damaged. */
 struct block_presence {
     uint64_t version, epoch;
     uint64_t file_id;  /* the block's data file; changes when the file is replaced. 0: none */
@@ -283,9 +294,10 @@ struct block_presence {
     uint64_t checksummed, open, filling;
     /* Checksummed chunks that are verified or new, and not known to have left the page cache since. */
     uint64_t checked;
-    uint64_t watch;            /* checked chunks that a reader by descriptor must still find in the page cache */
-    uint32_t slot, generation; /* checked and watch hold while this word of block_store_generations() has this value */
-    uint64_t damaged;          /* chunks of written data with a CRC mismatch: reads give -CV_DATA_DAMAGED */
+    uint64_t watch; /* checked chunks that a reader by descriptor must still find in the page cache */
+    /* `checked` and `watch` are valid while word `slot` of block_store_generations() equals `generation`. */
+    uint32_t slot, generation;
+    uint64_t damaged; /* chunks of written data with a CRC mismatch: reads give -CV_DATA_DAMAGED */
     /* Chunks with bytes that a power cut has lost. Those bytes give -CV_DATA_DAMAGED, and the chunks are not in
      * `readable`. */
     uint64_t torn;
@@ -296,7 +308,8 @@ struct block_presence {
  * block is here (in any version). */
 int block_presence(struct block_store *s, uint64_t inode, uint32_t index, struct block_presence *ret);
 
-/* Bring the state of a block into memory and its file open. BLOCKING. Errors: -ENODATA nothing of it is here. */
+/* Load the state of a block into memory, and open its file. BLOCKING. Errors: -ENODATA the store has nothing of the
+ * block. */
 int block_prepare(struct block_store *s, uint64_t inode, uint32_t index);
 
 /* Returns true if memory alone shows that nothing of the block is here. The block then counts as prepared for a fill.
@@ -305,8 +318,8 @@ bool block_prepare_absent(struct block_store *s, uint64_t inode, uint32_t index)
 
 /* ---- reading ---- */
 
-/* When checksummed chunks are verified: docs/internals/worker.md. ALWAYS is DISK here; the worker does the rest. Any
- * thread. */
+/* The setting worker.verify, which says when checksummed chunks are verified (docs/internals/worker.md). The store
+ * treats ALWAYS like DISK; the worker's read path adds the other checks. Any thread may set it. */
 enum block_verify { VERIFY_DISK, VERIFY_ALWAYS, VERIFY_ONCE };
 void block_store_set_verify(struct block_store *s, enum block_verify verify);
 
@@ -323,15 +336,16 @@ struct block_read {
     int fd; /* owned by the store: do not close */
     uint64_t fd_offset;
     uint32_t length;     /* at most the requested length: ends at the first unreadable chunk, or at the block's end */
-    uint32_t doubts;     /* block_file.doubts when the read began */
+    uint32_t doubts;     /* block_file.doubts when the read began, to detect a truncation meanwhile */
     struct block *block; /* owned by the store */
     struct block_file *file;
 };
 
-/* Find length bytes from offset within the block. What has left the page cache since it was verified is verified again.
- * A read at or beyond the block's length gets length 0; one that reaches into what a power cut tore ends before it. Fast.
- * Errors: -ENODATA the first chunk is absent in this version: fill it; -CV_NOT_PREPARED: block_read_prepare();
- * -CV_DATA_DAMAGED written data whose CRC does not match, or that was lost in a power cut. */
+/* Begin a read of `length` bytes at `offset` in the block, and return where they lie. Chunks that have left the page
+ * cache since their verification are verified again. A read at or beyond the block's end gets length 0. A read stops
+ * before bytes that a power cut has lost. Fast. Errors: -ENODATA the first chunk is absent in this version: fill it;
+ * -CV_NOT_PREPARED: call block_read_prepare(); -CV_DATA_DAMAGED written data whose CRC does not match, or that was lost
+ * in a power cut. */
 int block_read_begin(struct block_store *s, const struct block_key *key, uint32_t offset, uint32_t length,
                      unsigned flags, struct block_read *ret);
 void block_read_end(struct block_store *s, struct block_read *r);
@@ -342,17 +356,18 @@ void block_read_end(struct block_store *s, struct block_read *r);
 bool block_read_seems_untruncated(struct block_store *s, const struct block_read *r);
 bool block_read_is_untruncated(struct block_store *s, const struct block_read *r, bool is_short);
 
-/* Stop trusting chunks of r's block that have left the page cache (gone). For chunks that only may have left, this
- * queries the kernel. */
+/* Require a new verification of the chunks in the mask `gone`, which have left the page cache. For the chunks in
+ * `perhaps`, first ask the kernel whether they have left. The masks refer to r's block. */
 void block_read_doubt(struct block_store *s, const struct block_read *r, uint64_t gone, uint64_t perhaps);
-/* Note that an unchecked read at this offset is about to bring in pages, which nobody may take for verified ones.
- * BLOCKING: it may read around. */
+/* Call this before a read without verification, which may bring pages from the disk. It keeps those pages from being
+ * mistaken for verified ones. BLOCKING: it may prefetch the neighbouring files of a segment. */
 void block_read_from_disk(struct block_store *s, const struct block_read *r, uint32_t offset);
 /* Note that the reader has found all of a small block in the page cache, with the right checksum. */
 void block_read_matched(struct block_store *s, const struct block_read *r);
 
-/* Load, open and verify what block_read_begin() missed. A clean chunk that does not match its CRC is dropped, and
- * then -ENODATA says so. BLOCKING. Errors as block_read_begin(). */
+/* Do the blocking work for which block_read_begin() returned -CV_NOT_PREPARED: load the block, open its file, verify
+ * its chunks. A clean chunk that does not match its CRC is dropped, which gives -ENODATA. BLOCKING. Errors as
+ * block_read_begin(). */
 int block_read_prepare(struct block_store *s, const struct block_key *key, uint32_t offset, uint32_t length,
                        unsigned flags);
 
@@ -361,8 +376,8 @@ int block_read(struct block_store *s, const struct block_key *key, uint32_t offs
 int block_read_with(struct block_store *s, const struct block_key *key, uint32_t offset, void *p, uint32_t length,
                     unsigned flags); /* flags: BLOCK_READ_UNCOUNTED or 0 */
 
-/* CRC32C of the units of a checksummed chunk and the bytes they cover. Does no disk I/O unless may_block. Errors:
- * -CV_NOT_PREPARED call it with may_block; -ENODATA not checksummed in this version. */
+/* Get the CRC32C of each 64 KiB unit of a checksummed chunk, and the number of bytes that they cover. Does no disk I/O
+ * unless may_block. Errors: -CV_NOT_PREPARED call it with may_block; -ENODATA not checksummed in this version. */
 int block_read_crcs(struct block_store *s, const struct block_key *key, uint32_t chunk, bool may_block,
                     uint32_t ret_crc[BLOCK_CHUNK_UNITS], uint32_t *ret_length);
 
@@ -378,16 +393,18 @@ int block_inspect(struct block_store *s, const struct block_key *key, uint32_t c
  * is not. */
 int block_inspect_file(struct block_store *s, uint64_t inode, uint32_t index);
 
-/* Find what a power cut has taken from a block, as a reader would, so that block_presence() no longer shows it. Of a block that
- * is not packed, this reads only the chunks in which the file has holes. BLOCKING. */
+/* Detect which chunks of a block a power cut has lost, as a reader would, so that block_presence() no longer shows
+ * them. Unless the block is packed, this reads only the chunks in which the file has holes. BLOCKING. */
 void block_find_losses(struct block_store *s, uint64_t inode, uint32_t index);
 
-/* Drop those of the chunks that can be fetched again, pinned or not: their content is wrong. BLOCKING. */
+/* Drop these chunks because their content is wrong, even if they are pinned. Only chunks that can be fetched again are
+ * dropped. BLOCKING. */
 int block_discard(struct block_store *s, const struct block_key *key, uint64_t chunks);
 
 /* ---- descriptors for local clients ---- */
 
-/* Create the table of generations (block_presence). Clients map one for each worker, so its stores share it. */
+/* Create the shared-memory table of change counters (block_presence.generation). A client maps one table for each
+ * worker, so all stores of a worker share it. */
 int block_generations_new(struct block_generations **ret);
 struct block_generations *block_generations_free(struct block_generations *g);
 DEFINE_CLEANUP(struct block_generations *, block_generations_free)
@@ -406,14 +423,15 @@ struct block_export {
     bool segment;     /* the file is a segment: the client must know no offsets but those that we send */
 };
 
-/* A descriptor of the file that a read comes from. On disk first: from now on this file is never punched, overwritten
- * by a refresh, or reused; eviction unlinks it and its bytes stay charged until block_export_release(). Export first,
- * then check the presence: complete then stays complete. BLOCKING. Errors: -EOPNOTSUPP it is a bundle: a write would
- * move the data from under the reader. */
+/* Export the file of a read: get a read-only descriptor for a local client. The index records the export first. From
+ * then on the file is never punched, overwritten by a refresh, or reused. Eviction unlinks it, and its bytes count as
+ * used until block_export_release(). Call block_presence() after the export: a block that is complete then stays
+ * complete. BLOCKING. Errors: -EOPNOTSUPP the file is a bundle, whose data a write would move away from the reader. */
 int block_export(struct block_store *s, const struct block_read *r, struct block_export *ret);
 
-/* An exported file is treated as such until the host boots again, whatever is released: the kernel's mappings of it outlive the
- * descriptors. Once released, it frees its bytes when it goes. BLOCKING. Errors: -ENODATA it was unlinked, or is not exported. */
+/* Treat an exported file as exported until the host reboots, even after its release, because the kernel's mappings of
+ * it outlive the descriptors. After the release, deleting the file frees its space at once. BLOCKING. Errors: -ENODATA
+ * the file was unlinked, or is not exported. */
 int block_export_until_boot(struct block_store *s, uint64_t file_id);
 /* Limit of the space of open files that are exported until the next boot. */
 uint64_t block_export_whole_max(struct block_store *s);
@@ -422,8 +440,8 @@ uint64_t block_export_whole_max(struct block_store *s);
  * and no block_export() of it is under way. BLOCKING. */
 int block_export_release(struct block_store *s, uint64_t file_id);
 
-/* Files whose descriptors are out and that are unlinked already (after a restart: query the sessions). Up to max ids
- * above after; returns their number. BLOCKING. */
+/* List the ids of unlinked files that clients still have open, up to max ids above `after`. After a restart, the worker
+ * asks the sessions about them. Returns their number. BLOCKING. */
 int block_export_left(struct block_store *s, uint64_t after, uint64_t *out, int max);
 
 /* ---- filling: clean content fetched from elsewhere ---- */
@@ -439,14 +457,14 @@ enum block_fill_flags {
     BLOCK_FILL_PINNED = 1,
     BLOCK_FILL_GROWN =
         2, /* The fill follows block_store_grow(). Clients may still map the old end, so a failure punches nothing. */
-    BLOCK_FILL_AHEAD = 4, /* the reader comes later, so eviction passes the block once */
+    BLOCK_FILL_AHEAD = 4, /* a prefetch: the reader comes later, so eviction skips the block once */
 };
 
 /* Begin to fill chunks [first, first + count) of a block. Space for all of them is reserved, evicting if need be. The
- * fill owns the chunks of *ret_mine; the others are there already or are being filled by somebody else (single
- * flight is the caller's). An older version of the block is dropped first. BLOCKING.
- * Errors: -CV_NO_SPACE, also beyond block_store_file_bytes_max(); -EALREADY nothing is left to fill; -ESTALE a newer version is here; -CV_BUSY the older
- * version is being read or written and cannot be replaced now: serve without caching. */
+ * fill owns the chunks of *ret_mine; the others are there already or are being filled by somebody else (the caller must
+ * coalesce concurrent fetches). An older version of the block is dropped first. BLOCKING. Errors: -CV_NO_SPACE, also
+ * beyond block_store_file_bytes_max(); -EALREADY nothing is left to fill; -ESTALE a newer version is here; -CV_BUSY the
+ * older version is being read or written and cannot be replaced now: serve without caching. */
 int block_fill_begin(struct block_store *s, const struct block_key *key, const struct block_shape *place,
                      uint32_t first, uint32_t count, unsigned flags, struct block_fill **ret, uint64_t *ret_mine);
 
@@ -454,7 +472,7 @@ int block_fill_begin(struct block_store *s, const struct block_key *key, const s
 struct block_fill *block_fill_begin_absent(struct block_store *s, const struct block_key *key,
                                            const struct block_shape *place, unsigned flags);
 
-/* Bytes of the block that the source has to give: the last chunk's end there, zeros follow. */
+/* Returns how many bytes of the block come from the source. The rest of the block is zeros. */
 uint32_t block_fill_bytes(const struct block_fill *f);
 
 /* Write bytes as they come in, offset within the block. Ranges come in any order; within one 64 KiB unit bytes come in
@@ -466,9 +484,9 @@ int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint3
  * (checked, -CV_BAD_CHECKSUM), or NULL. BLOCKING (one index write, no sync). Errors: -EAGAIN bytes are missing. */
 int block_fill_checksum(struct block_fill *f, uint32_t chunk, const uint32_t *crc);
 
-/* Write and checksum fills of one store that go to a segment. They share one write of it, and one of the index.
- * data[i]: all bytes of fills[i]. BLOCKING. Returns how many of the first ones are checksummed, at least one. Errors:
- * as block_fill_write(); none is checksummed. */
+/* Write and checksum several fills of small files at once, all of one store. They share one write to the segment and
+ * one to the index. data[i] has all bytes of fills[i]. BLOCKING. Returns how many fills, from the first on, are
+ * checksummed: at least one. Errors: as block_fill_write(); then none is checksummed. */
 #define BLOCK_PACK_MAX 32u
 bool block_fill_is_packed(const struct block_fill *f);
 int block_fill_pack(struct block_fill *const *fills, const void *const *data, unsigned count);
@@ -483,17 +501,17 @@ DEFINE_CLEANUP(struct block_fill *, block_fill_end)
 struct block_grant {
     struct block_key key;
     uint64_t epoch;
-    struct block_shape place; /* length: the committed valid length; the store zeroes beyond it on first contact */
+    struct block_shape place; /* length: the committed length; the first use of the grant zeroes what lies beyond */
     uint64_t base_version;    /* the block's version in the under file system; 0: none */
     uint32_t base_length;     /* the block's length in the under file system */
     uint32_t first_bytes;     /* a hint: a write of so many bytes at offset 0 follows */
 };
 
-/* Start writing the block under a new epoch (the first contact); repeated calls do nothing. The epoch is on disk on
- * return. Cached content of the base version (or of the version written before) carries over. When place.length is more
- * than is here of a dirty block, a power cut took it: that range gives -CV_DATA_DAMAGED from now on, until it is
- * truncated away or written from its start or to its end. BLOCKING. Errors: -CV_STALE_EPOCH a higher epoch or version
- * was here; -CV_BUSY being filled; -CV_NO_SPACE. */
+/* Start writing the block under a new epoch; repeated calls do nothing. The epoch is on disk on return. Cached content
+ * of the base version, or of the version written before, is kept. If place.length exceeds the length of a dirty block
+ * here, a power cut has lost the difference. That range gives -CV_DATA_DAMAGED until it is truncated away, or rewritten
+ * from its start or up to its end. BLOCKING. Errors: -CV_STALE_EPOCH the block has had a higher epoch or version;
+ * -CV_BUSY it is being filled; -CV_NO_SPACE. */
 int block_write_begin(struct block_store *s, const struct block_grant *g);
 
 /* A write of a whole small file. result -EAGAIN: the block exists already, the file is too large, or space is short:
@@ -514,22 +532,22 @@ struct block_write {
     int fd;
     uint64_t fd_offset;
     uint32_t offset, length;
-    uint32_t losses; /* block_file.losses when the write began */
+    uint32_t losses; /* block_file.losses when the write began, to detect a truncation meanwhile */
     struct block *block;
     struct block_file *file;
 };
 
 /* Find the place in the file for a write of n bytes at offset within the block. Fast when the chunks are open already.
- * The block's length grows as needed; space is reserved. The first half of block_write(), for tests that die in it.
- * Errors: -CV_STALE_EPOCH; -CV_NOT_PREPARED: block_write_prepare(); -CV_NO_SPACE; -EINVAL beyond the block;
- * -CV_DATA_DAMAGED it begins and ends within what a power cut tore. */
+ * The block's length grows as needed; space is reserved. This is the first half of block_write(); tests call it to
+ * crash in the middle of a write. Errors: -CV_STALE_EPOCH; -CV_NOT_PREPARED: block_write_prepare(); -CV_NO_SPACE;
+ * -EINVAL beyond the block; -CV_DATA_DAMAGED the write begins and ends inside a range that a power cut has lost. */
 int block_write_start(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t offset, uint32_t n,
                       struct block_write *ret);
 
-/* Open the chunks for writing: on disk before the first byte changes. BLOCKING.
- * A chunk that has no readable content gets its bytes of `data` at once. With NULL it reads as zeros until it is written.
- * Errors: as block_write_start(); -ENODATA a chunk that is only partly overwritten has content in the under file
- * system that is not here: fill it (a fill with the grant's version), then try again. */
+/* Mark the write's chunks as open (without CRCs). The index has that on disk before the first byte changes. BLOCKING. A
+ * chunk that has no readable content gets its bytes of `data` at once. With NULL it reads as zeros until it is written.
+ * Errors: as block_write_start(); -ENODATA a chunk that is only partly overwritten has content in the under file system
+ * that is not here: fill it (a fill with the grant's version), then try again. */
 int block_write_prepare(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t offset,
                         const void *data, uint32_t n);
 
@@ -537,17 +555,18 @@ int block_write_prepare(struct block_store *s, const struct block_key *key, uint
 int block_write(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t offset, const void *p,
                 uint32_t n);
 
-/* What fallocate(2) does to a range of a written block. ALLOCATE: space is reserved: no later write there fails for
- * want of space, also after a restart. What was there stays, the block grows with zeros. ZERO: the same, and zeros
- * whatever was there. PUNCH: zeros up to the block's length, and the space is given back. BLOCKING. Errors: as
- * block_write_start(); -CV_NO_SPACE nothing of it is allocated; -ENODATA as block_write_prepare(), and for ALLOCATE of
- * any chunk whose content is only in the under file system. */
+/* Do fallocate(2) on a range of a written block. ALLOCATE reserves space, so that no later write there fails for lack
+ * of space, even after a restart. It keeps the content, and extends the block with zeros. ZERO does the same, and also
+ * zeroes the content. PUNCH zeroes the range up to the block's length, and frees its space. BLOCKING. Errors: as
+ * block_write_start(); -CV_NO_SPACE nothing of the range is allocated; -ENODATA as block_write_prepare(), and for
+ * ALLOCATE of any chunk whose content is only in the under file system. */
 int block_space_change(struct block_store *s, const struct block_key *key, uint64_t epoch, enum block_space how,
                        uint32_t offset, uint32_t n);
 
-/* Of the first length bytes of a written block: the first data at or after offset, the first hole after that (both length when
- * there is none), and, unless ret_holes is NULL, how many of all use no space. What was allocated and never written is a
- * hole that uses space. BLOCKING. Errors: -ENODATA nothing of this version is here; -CV_DATA_DAMAGED. */
+/* SEEK_DATA and SEEK_HOLE within the first `length` bytes of a written block. *ret_data is the first data at or after
+ * offset, and *ret_hole the first hole after that; both are `length` if there is no data. *ret_holes (may be NULL) is
+ * how many of the `length` bytes use no space. A range that was allocated and never written is a hole that uses space.
+ * BLOCKING. Errors: -ENODATA nothing of this version is here; -CV_DATA_DAMAGED. */
 int block_space_find(struct block_store *s, const struct block_key *key, uint32_t length, uint32_t offset,
                      uint32_t *ret_data, uint32_t *ret_hole, uint32_t *ret_holes);
 
@@ -562,23 +581,26 @@ int block_write_confirm(struct block_store *s, const struct block_key *key, uint
  * of an older epoch. BLOCKING. Errors: -CV_BUSY. */
 int block_write_truncate(struct block_store *s, uint64_t inode, uint32_t index, uint64_t epoch, uint32_t length);
 
-/* Give the open chunks of a block their CRCs (before an upload, or when writing paused): synced first. BLOCKING.
- * Errors: -CV_STALE_EPOCH the block moved on; -CV_BUSY it is being written. */
+/* Sync the open chunks of a block, and then store their CRCs. This happens before an upload, or when writing has
+ * paused. BLOCKING. Errors: -CV_STALE_EPOCH the block has another version or a newer epoch; -CV_BUSY it is being
+ * written. */
 int block_write_checksum(struct block_store *s, const struct block_key *key, uint64_t epoch);
 
-/* A record was committed that the under file system has this version and epoch: the block is clean and may be evicted.
- * Checksums it first. BLOCKING. Errors: -CV_STALE_EPOCH the block moved on and stays dirty; -ENODATA. */
+/* Mark a written block as clean, so that it may be evicted. Call it when the master has committed that this version and
+ * epoch are uploaded. Checksums the block first. BLOCKING. Errors: -CV_STALE_EPOCH the block has another version or a
+ * newer epoch, and stays dirty; -ENODATA. */
 int block_write_clean(struct block_store *s, const struct block_key *key, uint64_t epoch);
 
-/* The file was uploaded and got a base_version above the versions of its written blocks. Rebase: this block is its content, and stays
- * cached under that version if it has this length. Outdate: one block, or each of the inode, may be evicted if it is older. BLOCKING.
- * Errors: -CV_BUSY; of rebase, as block_write_clean(). */
+/* These functions follow an upload that gave the file a base_version above the versions of its written blocks.
+ * block_write_rebase(): the block is the uploaded content, so it stays cached under base_version if it has this length.
+ * The other two make one block, or each block of the inode, evictable if it is older than base_version. BLOCKING.
+ * Errors: -CV_BUSY; for a rebase, also those of block_write_clean(). */
 int block_write_rebase(struct block_store *s, const struct block_key *key, uint64_t epoch, uint32_t length,
                        uint64_t base_version);
 int block_write_outdate(struct block_store *s, uint64_t inode, uint32_t index, uint64_t base_version);
 int block_store_outdate(struct block_store *s, uint64_t inode, uint64_t base_version);
-/* Declare that the content of this version begins with that of all older ones. Their whole chunks count for this
- * version from now on. BLOCKING. Errors: -CV_BUSY an older version is in use. */
+/* Declare that this version only appends to all older ones. Their cached whole chunks count for this version from now
+ * on. BLOCKING. Errors: -CV_BUSY an older version is in use. */
 int block_store_grow(struct block_store *s, const struct block_key *key, uint32_t length);
 
 /* Change the capacity; any thread. The store grows at once. It shrinks as block_store_maintain() evicts, and never below

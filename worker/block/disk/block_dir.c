@@ -140,8 +140,8 @@ int block_dir_format(const char *path, struct block_dir *ret)
     return r;
 }
 
-/* Returns the step in which chunks are charged (page_shift). A file system that reports blocks larger than a page, as
- * ZFS does, still stores small files in less space. */
+/* Returns page_shift, the granularity in which space is accounted. The file system's block size counts only up to a
+ * page: one that reports larger blocks, as ZFS does, still stores small files in less space. */
 static uint8_t page_shift_of(int fd, uint64_t bytes)
 {
     struct statvfs fs;

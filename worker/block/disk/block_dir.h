@@ -33,7 +33,8 @@ void block_dir_close(struct block_dir *d);
 /* Make the empty folders for backing files and segments. Formatting and healing call this. */
 int block_dir_make_folders(struct block_dir *d);
 
-/* "files/2a/000000000000002a", "segments/000000000000002b", "written/0000000000000007.000000000000002a" */
+/* These build names such as "files/2a/000000000000002a", "segments/000000000000002b" and
+ * "written/0000000000000007.000000000000002a". */
 void block_dir_name(enum block_file_type type, uint64_t id, char out[BLOCK_NAME_MAX]);
 void block_dir_folder(enum block_file_type type, uint64_t id, char out[BLOCK_NAME_MAX]);
 void block_dir_written_name(uint64_t inode, uint64_t id, char out[BLOCK_NAME_MAX]);

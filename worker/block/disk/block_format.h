@@ -46,7 +46,7 @@ struct block_identity {
     uint64_t worker_id;
     uint64_t created_ns; /* wall clock */
     uint32_t kind;       /* enum block_kind */
-    uint8_t page_shift;  /* chunks are charged in steps of 4 KiB << this */
+    uint8_t page_shift;  /* the space of chunks is accounted in steps of 4 KiB << this */
     uint8_t zero[71];
     uint32_t crc; /* checksum of all fields above */
 } __attribute__((packed));
@@ -63,7 +63,8 @@ struct block_index_mark {
 } __attribute__((packed));
 static_assert(sizeof(struct block_index_mark) == 64, "disk format");
 
-/* Format 1 ends before `version`, and its readers ignore the rest. */
+/* The file `mounted`, by which a start detects that the file system was mounted again. Its format 1 ends before
+ * `version`, and readers of format 1 ignore the rest. */
 #define BLOCK_MOUNTED_VERSION 2
 struct block_mounted {
     uint64_t boot;  /* hash of the boot id */
@@ -126,11 +127,11 @@ enum block_row_kind {
     BLOCK_ROW_LINEAGE = 'l',  /* inode be64, block be32                 struct block_row_lineage */
     BLOCK_ROW_GARBAGE = 'g',  /* bundle id be64, offset be32            struct block_row_garbage */
     BLOCK_ROW_PADDING = 'e',  /* file id be64                           struct block_row_padding */
-    BLOCK_ROW_PADS = 'E',     /*                                        struct block_row_mark: 0.5 may pad files */
+    BLOCK_ROW_PADS = 'E',     /* struct block_row_mark: 0.5 may have extended files (block_unpad.h) */
     /* Sums: a bare u64 changed by RocksDB's uint64add merge, in the batch whose rows change it. */
-    BLOCK_ROW_USED = 'u',       /* directory id be32: bytes charged */
+    BLOCK_ROW_USED = 'u',       /* directory id be32: bytes of used space */
     BLOCK_ROW_ATTACHMENT = 'm', /* attachment be32: bytes cached or written of this attachment */
-    BLOCK_ROW_BUNDLED = 'B',    /* bundle id be64: bytes charged for its entries, garbage included */
+    BLOCK_ROW_BUNDLED = 'B',    /* bundle id be64: the space of its entries, garbage included */
     BLOCK_ROW_DEAD = 'D',       /* segment id be64: bytes of entries that are obsolete */
 };
 #define BLOCK_ROW_KEY_MAX 16
@@ -144,9 +145,9 @@ struct block_row_store {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_store) == 29, "disk format");
 
-/* A chunk gets a rising checksum_seq with its checksums. Data up to synced_checksum_seq (the sync mark) is on disk. A
- * doubtful range has the chunks that were checksummed shortly before a power cut or a failed fsync. They are verified
- * each time before they are served. */
+/* The directory's sync state. A chunk gets a rising checksum_seq with its checksums. Data up to synced_checksum_seq
+ * (the sync mark) is on disk. Each range in `doubt` has the chunks that were checksummed shortly before a power cut or
+ * a failed fsync. Those are verified each time before they are served. */
 #define BLOCK_DOUBTS 4
 struct block_row_dir {
     uint8_t version;
@@ -184,13 +185,14 @@ struct block_row_creating {
 static_assert(sizeof(struct block_row_creating) == 18, "disk format");
 
 #define BLOCK_EXPORT_ENDS UINT64_C(1) /* in `exported`: the export ends at the last release, not with the boot */
-#define BLOCK_EXPORT_IDLE UINT64_C(2) /* flipped in an export that ends with the boot: all descriptors are back */
+/* Flipped in an export that lasts until the reboot, once clients have closed all descriptors. */
+#define BLOCK_EXPORT_IDLE UINT64_C(2)
 
 /* The backing file of an inode in one directory. */
 struct block_row_file {
     uint8_t version;
     uint8_t block_shift; /* block i begins at i << block_shift */
-    uint8_t written;     /* DIR/written holds a second name */
+    uint8_t written;     /* the file has a hard link in DIR/written */
     uint8_t lost;        /* the index has lost the rows of the file's written data: reads give -CV_DATA_DAMAGED */
     uint64_t file_id;
     uint64_t exported; /* hash of the boot id in which a client got a descriptor; void in another boot */
@@ -203,7 +205,7 @@ static_assert(sizeof(struct block_row_file) == 24, "disk format");
 struct block_row_padding {
     uint8_t version;
     uint64_t inode, size;
-    uint64_t boot; /* 0: the file's padding hole is synced; 2: it is planned; odd: it is certain only in this boot */
+    uint64_t boot; /* 0: the added hole is synced; 2: it is only planned; odd: it is certain only in this boot */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_padding) == 29, "disk format");
@@ -213,13 +215,14 @@ struct block_row_segment {
     uint8_t closed; /* the segment takes no more entries, and `bytes` is its length */
     uint16_t zero;
     uint32_t directory_id;
-    uint64_t bytes;    /* the charge: the full size at first, the real length once closed */
+    uint64_t bytes;    /* the accounted space: the full size at first, the real length once closed */
     uint64_t exported; /* as in struct block_row_file */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_segment) == 28, "disk format");
 
-/* An unlinked file that clients still have open, so its bytes stay charged. The row is void after a reboot. */
+/* An unlinked file that clients still have open, so its bytes still count as used. The row is invalid after a
+ * reboot. */
 struct block_row_left {
     uint8_t version;
     uint8_t type;
@@ -233,7 +236,7 @@ static_assert(sizeof(struct block_row_left) == 26, "disk format");
 enum block_row_flags {
     BLOCK_FLAG_PACKED = 1, /* data is in a segment; if it is dirty, in a bundle */
     BLOCK_FLAG_PINNED = 2, /* the block is never evicted */
-    BLOCK_FLAG_TORN = 8,   /* the block has a struct block_row_torn */
+    BLOCK_FLAG_TORN = 8,   /* the block has lost ranges, listed in a struct block_row_torn */
     BLOCK_FLAG_LOST = 4,   /* written under an abandoned grant: reads give -CV_DATA_DAMAGED */
 };
 
@@ -259,11 +262,11 @@ struct block_row_block {
     };
     union {
         uint32_t unit_crc[2]; /* if packed: the CRC32C of each 64 KiB unit */
-        uint32_t reach;       /* the block's length in the page cache; only in files that 0.5 padded (block_unpad.h) */
+        uint32_t reach;       /* the block's unsynced length; only in files that 0.5 extended (block_unpad.h) */
     };
     union {
         uint64_t checksum_seq; /* packed: as in struct block_row_chunk */
-        uint64_t reach_boot;   /* reach counts only in this boot, as struct block_row_writing names it */
+        uint64_t reach_boot;   /* the boot (as in struct block_row_writing) in which `reach` is valid */
     };
     uint32_t crc;
 } __attribute__((packed));
@@ -276,7 +279,7 @@ enum block_chunk_state { BLOCK_CHUNK_ABSENT = 0, BLOCK_CHUNK_OPEN = 1, BLOCK_CHU
 struct block_row_chunk {
     uint8_t version;
     uint8_t state;          /* enum block_chunk_state */
-    uint16_t pages;         /* the chunk's charge, in 4 KiB; an open chunk may grow that far */
+    uint16_t pages;         /* the chunk's accounted space, in 4 KiB; an open chunk may grow that far */
     uint32_t length;        /* checksummed: bytes the CRCs cover */
     uint64_t block_version; /* the block's version when this content was made; above base_version: written */
     uint64_t checksum_seq;  /* checksummed: see struct block_row_dir */
@@ -299,8 +302,9 @@ static_assert(sizeof(struct block_row_pending) == 9, "disk format");
  * not trusted. This row is on disk before the first byte is written. */
 struct block_row_writing {
     uint8_t version;
-    uint64_t boot;                 /* hash of the boot id */
-    struct block_stretches filled; /* former gaps below the row's length: a power cut may leave holes there */
+    uint64_t boot; /* hash of the boot id */
+    /* Holes below the synced length that are being written: a power cut may lose that data. */
+    struct block_stretches filled;
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_writing) == 45, "disk format");

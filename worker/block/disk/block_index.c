@@ -188,7 +188,8 @@ int block_index_open(const char *path, enum block_index_mode mode, uint64_t cach
     if (mode == BLOCK_INDEX_CREATE) {
         rocksdb_options_set_create_if_missing(x->options, 1);
         rocksdb_options_set_error_if_exists(x->options, 1);
-        /* Formatting writes few rows. With one family, this limits only what RocksDB allocates ahead for its log. */
+        /* Formatting writes few rows, so keep the log small. With one column family, this option limits only what
+         * RocksDB preallocates for its log. */
         rocksdb_options_set_max_total_wal_size(x->options, 1 << 20);
     }
     r = mode == BLOCK_INDEX_OPEN ? open_or_stall(x) : open_db(x, mode);
@@ -220,8 +221,8 @@ static int write_deferred(struct block_index *x)
     return 0;
 }
 
-/* Close and reopen the database. The log has every batch that RocksDB has accepted, and no other. The sequence number
- * proves that. sync_lock held. */
+/* Close and reopen the database. The log has every batch that RocksDB has accepted, and no other. An unchanged sequence
+ * number confirms that; otherwise the database stays closed. sync_lock held. */
 static void reopen(struct block_index *x)
 {
     pthread_rwlock_wrlock(&x->db_lock);
@@ -250,7 +251,8 @@ static void reopen(struct block_index *x)
     pthread_rwlock_unlock(&x->db_lock);
 }
 
-/* One attempt to end a stall. Readers wait during an open, so opens take at most a fifth of the time. sync_lock held. */
+/* Try once to reopen a database that refuses writes after a shortage. Readers wait during an open, so the attempts take
+ * at most a fifth of the time. sync_lock held. */
 static void resume(struct block_index *x)
 {
     const uint64_t begin_ns = clock_ns();
@@ -267,7 +269,8 @@ static void resume(struct block_index *x)
         log_info("the index '%s' accepts writes again", x->path);
 }
 
-/* Callers cannot take a batch back, so they wait until the shortage is over. sync_lock held. */
+/* Wait until the database accepts writes again, because callers cannot undo the changes of a batch. A lack of space is
+ * waited for only with waits_for_space. sync_lock held. */
 static int await_writable(struct block_index *x)
 {
     for (;; usleep(REOPEN_PAUSE_US)) {
@@ -297,7 +300,7 @@ static bool has_size(const char *path, uint64_t bytes)
 int block_index_keep_space(struct block_index *x, uint64_t ballast_bytes, uint64_t free_bytes)
 {
     x->is_tight = free_bytes < TIGHT_BYTES || x->stall;
-    /* If the lock is taken, a writer resumes the index. */
+    /* If sync_lock is taken, a writer is already trying to reopen the database. */
     if (x->stall && pthread_mutex_trylock(&x->sync_lock) == 0) {
         resume(x);
         pthread_mutex_unlock(&x->sync_lock);

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The index: the rows of block_format.h in one RocksDB with its write-ahead log on. A batch is applied whole or not at
- * all; after a crash a prefix of the batches is there, at least up to the last synced one (index.mark detects
- * an index that ends earlier). Any thread. Everything may block, except a get that says it must not.
+ * The block store's index keeps the rows of block_format.h in one RocksDB, with its write-ahead log on. A batch is
+ * applied whole or not at all; after a crash a prefix of the batches is there, at least up to the last synced one
+ * (index.mark detects an index that ends earlier). Any thread. Everything may block, except a get that says it must
+ * not.
  *
- * Once RocksDB has lacked space, descriptors or memory, it refuses all writes until it is opened again. The index does that by itself,
- * and serves reads meanwhile. It gains space by deleting its ballast, a file without content. Iterators from before give -CV_BUSY.
+ * Once RocksDB has lacked space, descriptors or memory, it refuses all writes until it is opened again. The index does
+ * that by itself, and serves reads meanwhile. It gains space by deleting its ballast, a file that only reserves disk
+ * space. Iterators from before the reopening give -CV_BUSY.
  *
  * Errors of all: -CV_BAD_CHECKSUM, -CV_BAD_FORMAT, -CV_FORMAT_TOO_NEW as block_row_read(), and damage RocksDB finds.
  */
@@ -56,11 +58,13 @@ bool block_index_is_full(struct block_index *x);
 /* With waits, writes and syncs wait while the index is full. By default they fail with -CV_NO_SPACE or -EDQUOT. */
 void block_index_wait_for_space(struct block_index *x, bool waits);
 
-/* Call it each second. It reopens a full index, and makes the ballast if twice its size is free.
- * Returns 1 if data may grow, or 0 if the index needs all free space. Errors: the index cannot be written any more. */
+/* Call it each second. It reopens a full index, and creates the file that reserves space for the index (the ballast) if
+ * twice its size is free. Returns 1 if data may grow, or 0 if the index needs all free space. Errors: the index cannot
+ * be written any more. */
 int block_index_keep_space(struct block_index *x, uint64_t ballast_bytes, uint64_t free_bytes);
 
-/* Apply the batch. With sync, it and all earlier ones are on disk on return. It waits for descriptors and memory. */
+/* Apply the batch. With sync, it and all earlier ones are on disk on return. If the process lacks descriptors or
+ * memory, this waits and retries. */
 int block_index_write(struct block_index *x, struct block_batch *b, bool sync);
 
 /* Apply the batch before all later ones, as soon as the full index has space. Until then reads do not see it. Call this

@@ -157,7 +157,8 @@ int block_io_flow(int fd, uint64_t offset, uint64_t n)
 int block_io_flow_wait(int fd, uint64_t offset, uint64_t n)
 {
     CHECK(BLOCK_IO_FLOW);
-    /* Waiting consumes a writeback error. So it uses a descriptor of its own, and an fdatasync of fd still gets the error. */
+    /* Waiting in sync_file_range() consumes a descriptor's writeback error. So open a second descriptor, and a later
+     * fdatasync of fd still gets the error. */
     char path[32];
     snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
     int own cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
@@ -380,8 +381,9 @@ int block_io_read_boot_id(uint8_t ret[16])
     return r;
 }
 
-/* ext4 and XFS make a folder in sysfs for each file system that they mount, and sysfs counts its inode numbers upwards. The
- * kernel's own mount ids would not do: they differ in each mount namespace, and systemd makes one at each start. */
+/* Returns the inode number of the file system's folder in sysfs. ext4 and XFS create that folder at each mount, and
+ * sysfs counts its inode numbers upwards. The kernel's own mount ids would not do: they differ in each mount namespace,
+ * and systemd makes one at each start. */
 uint64_t block_io_read_mount_id(int fd)
 {
     static const char *const types[] = {"ext4", "xfs"};

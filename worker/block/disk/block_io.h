@@ -54,7 +54,7 @@ static inline bool block_io_lost(int r)
     return r == -EIO || r == -EUCLEAN || r == -EBADMSG;
 }
 
-/* calloc under the hook. NULL: no memory. */
+/* calloc() that tests can make fail through block_io_hook. NULL: no memory. */
 void *block_io_alloc(size_t n);
 
 /* Open name below dir_fd. flags as for open(2); O_CREAT files get mode 0600. */
@@ -80,8 +80,9 @@ int block_io_link(int dir_fd, const char *from, const char *to); /* an existing 
 /* The size of the largest file that the file system of fd allows. It moves the descriptor's offset. */
 uint64_t block_io_file_bytes_max(int fd);
 
-/* Make a range zeros where one block_io_punch() is refused. It punches only the parts that have data, since the others may lie beyond
- * the largest file. If that is refused too, as on a full disk, and with may_write, it overwrites them. */
+/* Zero a range for which a single block_io_punch() was refused. This punches only the parts that have data, since the
+ * others may lie beyond the file system's largest file size. If that is refused too, as on a full disk, and may_write
+ * is set, it overwrites those parts with zeros. */
 int block_io_erase(int fd, uint64_t offset, uint64_t end, bool may_write);
 
 /* syncfs, and whether syncfs reports every failure here. It does on a local file system, since Linux 5.17. */

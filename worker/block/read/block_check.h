@@ -12,9 +12,9 @@ int block_check_chunk(struct block_store *s, struct block *b, uint32_t chunk);
  * (-CV_DATA_DAMAGED). 0: there are none. BLOCKING. */
 int block_check_settle(struct block_store *s, struct block *b);
 
-/* These chunks of a claimed block are going to lose their CRCs and keep some of their bytes. Verify those that are not trusted,
- * or the next CRC would make damage look good. Lock not held, BLOCKING.
- * Errors: -CV_DATA_DAMAGED; -ENODATA one has to be fetched; those of block_size_before_write(). */
+/* Verify chunks of a claimed block that will lose their CRCs but keep some of their bytes. Otherwise the next CRC would
+ * make damage look good. Chunks that still count as verified are skipped. Lock not held, BLOCKING. Errors:
+ * -CV_DATA_DAMAGED; -ENODATA a chunk has to be fetched; those of block_size_before_write(). */
 int block_check_before_change(struct block_store *s, struct block *b, uint64_t chunks);
 
 /* Read the CRCs of a checksummed chunk from its row. BLOCKING, unless must_not_block. Errors: -ENOENT there is no such

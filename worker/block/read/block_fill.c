@@ -119,7 +119,7 @@ static int begin_packed(struct block_fill *f)
     return 0;
 }
 
-/* Returns the chunks that this fill has to fetch. *ret_bytes: what they will be charged. */
+/* Returns the chunks that this fill has to fetch. *ret_bytes: the space that they need. */
 static uint64_t choose_chunks(struct block_fill *f, uint64_t range, uint64_t *ret_bytes)
 {
     struct block_store *s = f->s;
@@ -150,7 +150,7 @@ static int begin(struct block_fill *f, uint64_t range)
         return -EALREADY;
     pthread_mutex_lock(&s->lock);
     bool pack = to_be_packed(&f->key, &f->place) && !f->written && !block_dirty(f->block) && !f->block->file;
-    /* The fill serves a writer. */
+    /* A fill for a written block reserves space as written data does. */
     f->space = f->written || block_dirty(f->block) ? BLOCK_SPACE_WRITTEN : BLOCK_SPACE_CLEAN;
     pthread_mutex_unlock(&s->lock);
     if (pack)
@@ -323,7 +323,7 @@ int block_fill_write(struct block_fill *f, uint32_t offset, const void *p, uint3
 
 /* ---- checksums ---- */
 
-/* Update the block in memory after its packed row is written. Claimed, and lock held. */
+/* Update the block in memory after its packed row is written. The caller has claimed the block. Lock held. */
 static void become_packed(struct block_fill *f, struct block_file *segment, const struct block_entry *e)
 {
     struct block_store *s = f->s;
@@ -341,7 +341,8 @@ static void become_packed(struct block_fill *f, struct block_file *segment, cons
     s->stats.filled_bytes += f->place.length;
 }
 
-/* Returns how many of the fills have got their rows. It waits only for the first claim, and only tries the others. */
+/* Write the index rows of fills that were appended to a segment. Returns how many fills, from the first on, got their
+ * rows. It waits only for the first block's lock, and stops at a block that is locked or of another attachment. */
 static int commit_packed(struct block_fill *const *fills, const struct block_entry *entries, int count,
                          struct block_file *segment)
 {
@@ -473,7 +474,7 @@ int block_fill_checksum(struct block_fill *f, uint32_t chunk, const uint32_t *cr
 
 /* ---- the end ---- */
 
-/* Punch the chunks that were not checksummed, and release their space. Claimed. */
+/* Punch the chunks that were not checksummed, and release their space. The caller has claimed the block. */
 static int discard_unfinished(struct block_fill *f)
 {
     struct block_store *s = f->s;
@@ -491,8 +492,9 @@ static int discard_unfinished(struct block_fill *f)
     return r;
 }
 
-/* After a block's last fill, delete its pending row, and its block row if that describes nothing. Claimed. */
-static void settle(struct block_fill *f)
+/* After a block's last fill, delete the row that marks the fill as pending. Delete the block's row too if it has no
+ * data and no epoch. The caller has claimed the block. */
+static void delete_pending_rows(struct block_fill *f)
 {
     struct block_store *s = f->s;
     struct block *b = f->block;
@@ -539,7 +541,7 @@ struct block_fill *block_fill_end(struct block_fill *f)
     if (f->file) {
         if (f->mine && discard_unfinished(f) < 0)
             log_debug("fill of inode %llu: gave up, space not punched", (unsigned long long)f->key.inode);
-        settle(f);
+        delete_pending_rows(f);
         pthread_mutex_lock(&s->lock);
         block_unclaim(s, b);
         pthread_mutex_unlock(&s->lock);

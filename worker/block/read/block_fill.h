@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The inside of a fill, which stores fetched chunks in a block. block_copy.c uses it too. */
+/* The internal state of a fill, which stores fetched chunks in a block. block_copy.c uses it too. */
 #pragma once
 
 #include "worker/block/state/block_state.h"
@@ -8,7 +8,7 @@
 struct block_fill {
     struct block_store *s;
     struct block *block;     /* the fill holds a reference to the block */
-    struct block_file *file; /* the fill holds and uses this file; NULL: the block is packed */
+    struct block_file *file; /* referenced and open during the fill; NULL: the block goes into a segment */
     struct block_key key;
     struct block_shape place;
     uint64_t mine;    /* chunks this fill still owns */
@@ -23,7 +23,8 @@ struct block_fill {
     struct block_units units[]; /* units[i] has the CRCs of chunk first + i */
 };
 
-/* A flag: the chunks are going to be written data. They take its space, and no segment. */
+/* A flag of fills: the chunks will be written data, not cache. They use the space for written data, and never go into a
+ * segment. */
 #define BLOCK_FILL_WRITTEN 0x100u
 
 /* block_fill_begin() for any chunks and any version. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds out which chunks are present, and reads them: the fast path under the short lock, and loading a block for it.
+ * Reads blocks from the block store, and reports which of their chunks are present. The fast path uses only the state
+ * in memory, under the store's lock. The blocking part loads and verifies a block for it.
  */
 #include <fcntl.h>
 #include <stdio.h>
@@ -12,8 +13,8 @@
 #include "worker/block/state/block_trust.h"
 #include "worker/block/state/block_use.h"
 
-/* Returns the torn ranges. After a failed sync they include what the next start will find torn. Bundles have CRCs
- * instead. Lock held. */
+/* Returns the block's lost (torn) ranges. After a failed sync they include all unsynced bytes, which the next start
+ * will mark as lost. Blocks in bundles need no ranges, since they have CRCs. Lock held. */
 static struct block_stretches torn_of(const struct block_store *s, const struct block *b)
 {
     struct block_stretches torn = b->torn;
@@ -165,9 +166,9 @@ static int find_readable(struct block_store *s, const struct block_key *key, uin
     return 0;
 }
 
-/* Returns whether the chunks are still trusted. A reader that checks the CRCs itself needs no trust. It still brings in
- * pages that other readers would trust, and one check for each chunk that it enters covers that. Lock held, but
- * released meanwhile. */
+/* Returns whether the range's verified chunks are still in the page cache, and so need no new verification. A reader
+ * that checks the CRCs itself always gets true. But its read may load pages that others would take for verified ones,
+ * so the page cache is checked once for each chunk that it enters. Lock held, but released during the check. */
 static bool is_still_good(struct block_store *s, struct block *b, uint32_t offset, uint32_t n, unsigned flags)
 {
     bool checks = flags & BLOCK_READ_UNCHECKED, enters = (offset + n - 1) % BLOCK_CHUNK_BYTES < n;
@@ -231,8 +232,9 @@ static bool is_here(const struct block *b, const struct block_key *key)
     return b->exists && b->version == key->version;
 }
 
-/* Verify chunks in parallel with other readers. Nothing changes a block while its chunks are verified, so the verifying
- * threads share one claim. No thread joins while a change waits. Lock held, but released meanwhile. */
+/* Verify a chunk, in parallel with other readers' chunks of the block. The verifying threads share the block's
+ * exclusive lock (claim), which keeps changes out. No new thread joins them while a change waits. Store lock held, but
+ * released during the verification. */
 static int check_beside_others(struct block_store *s, struct block *b, const struct block_key *key, uint32_t chunk,
                                unsigned flags)
 {
@@ -255,7 +257,8 @@ static int check_beside_others(struct block_store *s, struct block *b, const str
     return r;
 }
 
-/* Call block_check_settle() for the block's damaged chunks. Lock held, but released during that call. */
+/* Drop the block's damaged clean chunks, and report damaged written ones (block_check_settle()). Lock held, but
+ * released during that call. */
 static int settle_damage(struct block_store *s, struct block *b, const struct block_key *key)
 {
     block_claim(s, b);
@@ -293,7 +296,8 @@ int block_read_prepare(struct block_store *s, const struct block_key *key, uint3
     return r;
 }
 
-/* One pread. *ret_doubt: it failed, or the file ended early. Errors: -EAGAIN the file was truncated meanwhile. */
+/* Read with one pread. *ret_doubt: the read failed or the file ended early, so the chunk may be damaged. Errors:
+ * -EAGAIN the file was truncated during the read. */
 static int read_once(struct block_store *s, const struct block_key *key, uint32_t offset, void *p, uint32_t length,
                      unsigned flags, bool *ret_doubt)
 {
@@ -350,9 +354,9 @@ static bool has_checksum(const struct block *b, const struct block_key *key, uin
     return chunk < 64 && b->exists && b->version == key->version && b->present & ~b->open & ~b->damaged & 1ull << chunk;
 }
 
-/* Read the row of a chunk. An unclaimed block may drop the chunk meanwhile, so the row counts only if memory still has
- * the chunk. Errors: -ENOENT memory has the chunk, the index has no row of it. Lock held, but not while the row is
- * read. */
+/* Read a chunk's CRCs from the index. Without the block's exclusive lock, the chunk may be dropped meanwhile, so the
+ * result counts only if memory still has the chunk. Errors: -ENOENT memory has the chunk, but the index has no row of
+ * it. Store lock held, but not while the row is read. */
 static int read_crcs(struct block_store *s, const struct block *b, const struct block_key *key, uint32_t chunk,
                      bool must_not_block, uint32_t ret_crc[BLOCK_CHUNK_UNITS], uint32_t *ret_length)
 {
@@ -383,7 +387,8 @@ int block_read_crcs(struct block_store *s, const struct block_key *key, uint32_t
     int r = read_crcs(s, b, key, chunk, !may_block, ret_crc, ret_length);
     if (r == -ENOENT && !may_block) {
         r = -CV_NOT_PREPARED;
-    } else if (r == -ENOENT) { /* index damage or a refill; the claim rules out a refill */
+    } else if (r == -ENOENT) {
+        /* The index is damaged, or the chunk was fetched anew; the block's lock rules out the latter. */
         block_claim(s, b);
         r = read_crcs(s, b, key, chunk, false, ret_crc, ret_length);
         block_unclaim(s, b);
@@ -410,7 +415,8 @@ int block_read_verify(struct block_store *s, const struct block_key *key, uint32
     return r;
 }
 
-/* Chunks that may not have reached the disk. After some reboots, that is nearly all of them. Lock held. */
+/* Returns the unverified chunks that a power cut may have lost. After some reboots, that is nearly all of them. Lock
+ * held. */
 static uint64_t doubted_chunks(const struct block *b)
 {
     if (!b->file || b->lost)

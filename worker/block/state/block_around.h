@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Read-around in segments. A shuffled epoch will want the neighbours of each small file, and one request to the disk brings many of them.
+ * Decides when a read of a small cached file also prefetches its neighbours in the segment (read-around). A shuffled
+ * training epoch will read those neighbours too, and one request to the disk brings many of them.
  *
- * That pays only if they stay in the page cache until then. A segment's share of all cold reads shows how much data is being read,
- * and that must fit into an eighth of the memory. Other programs may still displace the pages. A second pass would then mostly bring
- * files that the epoch is done with. So a segment gets one pass, and the next when programs have read as much of it.
+ * That pays only if they stay in the page cache until then. A segment's share of all cold reads shows how much data is
+ * being read, and that must fit into an eighth of the memory. Other programs may still displace the pages. Prefetching
+ * again would then mostly bring files that the epoch has read already. So a segment's size is prefetched once (a pass),
+ * and again only when programs have read as many bytes of it.
  *
- * No I/O. The store's lock guards it.
+ * No I/O. The store's lock guards the state.
  */
 #pragma once
 
@@ -14,7 +16,8 @@
 #include <stdint.h>
 
 #define BLOCK_AROUND_BYTES (UINT64_C(256) << 10) /* cloud disks count this much as one request */
-#define BLOCK_AROUND_READS 32u                   /* cold reads for one estimate */
+/* Cold reads of a segment from which the size of the working set is estimated. */
+#define BLOCK_AROUND_READS 32u
 
 struct block_around {
     uint64_t first_read;             /* number of this estimate's first read */

@@ -56,8 +56,8 @@ int block_store_fail_sync(struct block_store *s, int r, const char *what)
     return r;
 }
 
-/* Handle a failed write of the index. Memory may be ahead of the batch, so every error stops the store. A disk that
- * loses bytes may have lost earlier batches, too. */
+/* Handle a failed write of the index. Memory may already have the batch's changes, so every error takes the store out
+ * of service. If a sync has lost bytes, earlier batches may be lost too, so that counts as a failed sync. */
 static int fail_index(struct block_store *s, int r, bool sync, const char *what)
 {
     return sync && block_io_lost(r) ? block_store_fail_sync(s, r, what) : block_store_fail(s, r, what);
@@ -127,7 +127,7 @@ int block_store_mark(struct block_store *s, bool at_once)
     pthread_mutex_unlock(&s->sync_lock);
     if (r < 0)
         block_store_io_error(s, r, "writing the index mark");
-    return disk_error_condemns(r) ? r : 0; /* the old mark stays valid */
+    return disk_error_condemns(r) ? r : 0; /* after a harmless error, the old index.mark stays valid */
 }
 
 int block_store_sync_index(struct block_store *s)
@@ -138,7 +138,8 @@ int block_store_sync_index(struct block_store *s)
 
 /* ---- numbers ---- */
 
-/* Raise the limits of file ids and checksum_seq, and write the creating rows. One thread at a time (limit_busy). */
+/* Reserve more file ids and checksum sequence numbers in the index, and write a `creating` row for each new id. Only
+ * the thread that has set limit_busy calls this. */
 static int raise_limits(struct block_store *s, uint32_t ids, uint32_t seqs)
 {
     struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes batches to the index, gives out rising numbers, and takes the directory out of service when disk or index fail. */
+/*
+ * Writes batches to the block store's index, allocates file ids and sequence numbers, and takes the directory out of
+ * service when the disk or the index fails.
+ */
 #pragma once
 
 #include "worker/block/state/block_file.h"
@@ -18,19 +21,20 @@ int block_store_index_error(struct block_store *s, int r);
 /* block_index_write(), where an error takes the directory out of service. */
 int block_store_commit(struct block_store *s, struct block_batch *b, bool sync);
 
-/* block_store_commit() for a batch that no read depends on, and that the next start would make again. A start with a
- * full index defers it. */
+/* block_store_commit() for a batch that no read depends on, and that the next start would write again. If the index is
+ * full during the start, the batch is deferred. */
 int block_store_commit_cleanup(struct block_store *s, struct block_batch *b, bool sync);
 
-/* Write index.mark when it is older than a second (or at once). */
+/* Record the index's synced sequence number in the file index.mark: at most once a second, unless at_once. */
 int block_store_mark(struct block_store *s, bool at_once);
 
-/* Allocate a new file id; its creating row is on disk. Lock not held, BLOCKING. */
+/* Allocate a new file id. Its `creating` row is on disk, so a crash leaves no orphaned file. Lock not held,
+ * BLOCKING. */
 int block_store_file_id(struct block_store *s, uint64_t *ret);
 
-/* Queue f to be synced when the sync mark next advances. Lock held. */
+/* Queue f for the next periodic sync. Lock held. */
 void block_store_unsynced(struct block_store *s, struct block_file *f);
 
-/* Get a checksum_seq for data that is written to f. The store syncs f before the sync mark reaches that number. f NULL:
- * the data is on disk already. */
+/* Get a sequence number (checksum_seq) for data that is written to f. The store syncs f before it records that number
+ * as synced. f NULL: the data is on disk already. */
 int block_store_next_checksum_seq(struct block_store *s, struct block_file *f, uint64_t *ret);

@@ -1,27 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside the block store. Its folders from the top down: each calls only those below it.
+ * The block store's internal state, a map of its source files, and its locking rules. Each folder calls only those
+ * below it.
  *
  *   store/  block_store.c                                 format, open, close
  *           block_maintain.c                              the work of each second
- *           block_curve.c                                 the hits that other sizes would have
+ *           block_curve.c                                 estimated hit rates of other cache sizes
  *           block_saved.c, block_copy.c                   after an upload; copies from another store
  *           block_lineage.c                               which versions of a block had the same content
  *           block_move.c                                  both ends of a move between volumes
  *           block_list.c, block_remove.c, block_export.c  lists; removal and pins; descriptors for clients
- *   write/  block_holes.c, block_write.c, block_grant.c   fallocate; writes; first contact, sealing
+ *   write/  block_holes.c, block_write.c, block_grant.c   fallocate; writes; new epochs, CRCs, becoming clean
  *           block_bundle.c, block_unpack.c                small written files; giving one a file of its own
- *           block_sync.c, block_durable.c, block_flow.c   the mark; how much of a written block is on disk; streams
+ *           block_sync.c, block_durable.c, block_flow.c   syncs; the synced length; paced writeback
  *           block_interrupted.c                           blocks that were being written at a power cut
  *           block_change.c, block_gaps.c                  one change of a written block
  *   read/   block_read.c, block_fill.c, block_check.c     reads; fills; CRCs
  *   space/  block_reserve.c, block_hand.c, block_clear.c     making space: the eviction clock, clearing segments
  *           block_drop.c, block_retire.c                  dropping chunks, and whole files
  *           block_segment.c, block_sweep.c                small clean files; garbage of bundles
- *   state/  block_unpad.c, block_size.c                   padded files of 0.5; a file that somebody else truncated
- *           block_trust.c, block_use.c                    how long a check holds; heat, and what was evicted lately
+ *   state/  block_unpad.c, block_size.c                   migration from 0.5; truncation by other programs
+ *           block_trust.c, block_use.c                    when to verify again; read counts and recent evictions
  *           block_state.c, block_file.c, block_group.c    blocks and files in memory
- *           block_space.c, block_commit.c                 the account of space; batches, numbers, failure
+ *           block_space.c, block_commit.c                 space accounting; batches, ids, disk failure
  *           block_generations.c                           the table by which clients learn of changes
  *           block_heal.c                                  a damaged index
  *   disk/   block_index.c, block_dir.c, block_io.c        the index, the directory, system calls
@@ -31,8 +32,8 @@
  *
  *   refs                  an operation holds the block in memory
  *   busy (block)          one thread changes what the block is: its version, the states of its chunks. Others that want to do so
- *                         wait for `changed`; readers continue with what is present, writers step aside. Threads that verify
- *                         different chunks share it.
+ *                         wait for `changed`; readers continue with what is present, writers step aside. Threads that
+ *                         verify different chunks share it.
  *   readers, writers      descriptors of it are in use; filling: chunks a fill owns
  *   busy (file)           one thread creates, retires or empties the file
  *   loading               the row is being read
@@ -73,7 +74,8 @@ struct block_seg_writer {
     struct block_file *file; /* the file that is being appended to; NULL: none yet */
     uint64_t at;             /* next free byte */
     bool rolling;
-    /* block_reserve_space() for the writer of fills. It evicts, and eviction appends to the survivors' segment. */
+    /* Points to block_reserve_space() in the writer of fills. Reserving may evict, and eviction itself appends the
+     * entries that it keeps to the segment of `survivors`. */
     int (*reserve)(struct block_store *s, uint64_t bytes, enum block_space_for what);
 };
 
@@ -88,7 +90,7 @@ struct block_store {
     pthread_mutex_t evict_lock; /* one eviction at a time; held across I/O */
     pthread_mutex_t mark_lock;  /* one sync of everything at a time; held across I/O */
     pthread_mutex_t sync_lock;  /* serializes writes of index.mark; held across I/O */
-    pthread_mutex_t lock;       /* guards all below */
+    pthread_mutex_t lock;       /* guards all fields below */
     pthread_cond_t changed;     /* signalled when busy, loading, filling, writers or rolling goes down */
 
     struct block **blocks;
@@ -103,37 +105,38 @@ struct block_store {
     uint32_t open_count;
     uint64_t block_count, file_count;
     bool expects_absent;        /* the last block that was looked up had no row */
-    struct list hot;            /* blocks that were read again twice */
+    struct list hot;            /* blocks that were read again twice: candidates for a faster tier */
     struct block_ghost *ghosts; /* recently evicted blocks; block_mask + 1 entries */
     struct block_loop loop;
     struct {
-        uint64_t until_bytes; /* the overflow lasts until stats.evicted_bytes reaches this */
+        uint64_t until_bytes; /* `overflow` applies until stats.evicted_bytes reaches this */
         uint64_t old_below;   /* files and segments with lower ids are the old ones */
         /* The value of stats.evicted_bytes up to which old data has had its share of evictions. */
         uint64_t aged_bytes;
         uint64_t round_end; /* the first file id allocated in this round of the eviction clock */
         uint64_t read_bytes;
         double early; /* share of the recently refetched chunks that returned before nearly one capacity was read */
-    } overflow;       /* not all cached blocks fit into memory: block_use.h */
+    } overflow;       /* eviction's state while not all cached blocks fit into memory: block_use.h */
     struct block_samples samples;
     uint32_t now_s;        /* wall clock at the last maintenance */
     struct list opened;    /* blocks with open chunks, which get checksums when writing has paused */
     uint32_t opened_count; /* length of `opened` at the last maintenance, counted up to that scan's limit */
 
-    /* The rounds that advance the sync mark (block_sync.c). A round that a block waits for always syncs the index. */
+    /* Counts the rounds of the periodic sync (block_sync.c). A round that a block waits for always syncs the index. */
     struct {
         uint64_t begun, ended, awaited;
     } rounds;
 
-    /* Written blocks that are not in the table, though they may not be synced or checksummed yet. */
+    /* Tracks the written blocks that were unloaded from memory, though they may not be synced or checksummed yet. */
     struct {
         uint64_t round; /* the last sync round that an unloaded block waits for */
         /* How many blocks were unloaded with open chunks, and how many of them the maintenance has searched for
          * since. */
         uint64_t open, open_checksummed;
-        /* Position of the scan of the writing rows; only block_store_maintain() uses it and the next two fields. */
+        /* Position of the scan for blocks that the index marks as being written; only block_store_maintain() uses it
+         * and the next two fields. */
         struct block_cursor pass;
-        /* `open` when the scan began; when the scan must pause in this second. */
+        /* The value of `open` when the scan began, and the time at which the scan must pause in this second. */
         uint64_t open_at_pass, pass_until_ns;
         uint64_t count, since_ns; /* how many blocks of any kind were unloaded in the present hour, and since when */
         bool inherited;           /* an earlier process may have left bundles unsynced */
@@ -143,7 +146,7 @@ struct block_store {
     uint64_t size; /* the requested capacity */
     /* The effective capacity: below size while the disk is full, above it while the store shrinks. */
     uint64_t capacity;
-    uint64_t limit;    /* more than this, used and reserved, would take from options.reserve_bytes */
+    uint64_t limit;    /* if used + reserved exceeds this, the file system has less than options.reserve_bytes free */
     uint64_t usable;   /* used, plus the file system's free space beyond the reserve */
     uint64_t writable; /* used, plus the free space that written data may take */
     bool limit_stuck;  /* eviction could not get below `limit`, since the last check of the disk */
@@ -159,15 +162,17 @@ struct block_store {
     struct list space_queue;  /* threads that found no space, oldest first; only the first evicts (block_reserve.c) */
 
     uint64_t checksum_seq_next, checksum_seq_limit; /* next number; numbers below the limit may be given out */
-    uint64_t id_next, id_end, id_limit;             /* file ids that have their creating row: [next, end) */
+    /* [id_next, id_end): unused file ids that already have their `creating` row. */
+    uint64_t id_next, id_end, id_limit;
     bool limit_busy;
-    struct list unsynced; /* files that wait for a sync; the list holds each */
-    struct list flowing;  /* files that wait for paced writeback (block_flow.c); the list holds each */
+    struct list unsynced; /* files that wait for a sync; the list has a reference to each */
+    struct list flowing;  /* files that wait for paced writeback (block_flow.c); the list has a reference to each */
     pthread_cond_t flow_wanted;
     uint64_t flow_eager_until_ns;
     bool flow_ended;
     struct block_file *graveyard; /* files to be closed and freed, linked through hash_next */
-    struct block_row_dir row;     /* the directory's row: sync mark, doubtful ranges and boot id */
+    /* The directory's index row: sync mark, ranges that a power cut may have lost, and boot id. */
+    struct block_row_dir row;
     uint64_t hand_inode, hand_segment;
     uint32_t hand_index;
     uint64_t compact_next;        /* the next segment to check for compaction; guarded by evict_lock */
@@ -178,7 +183,8 @@ struct block_store {
     int vain;
     uint64_t vain_bytes, vain_news, vain_until_ns;
 
-    struct block_seg_writer fills, survivors; /* segments being appended to */
+    /* The open segments for fetched files, and for files that an eviction keeps. */
+    struct block_seg_writer fills, survivors;
 
     struct block_seg_writer bundle; /* the bundle that takes new entries */
     uint32_t bundle_entries;
@@ -188,7 +194,7 @@ struct block_store {
     struct block_generations *generations, *own_generations;
     _Atomic enum block_verify verify;
     bool is_tmpfs, can_query_page_cache;
-    bool is_open;                    /* the recovery is over */
+    bool is_open;                    /* the recovery at start is over */
     uint64_t fs_file_bytes_max;      /* the largest file of the file system */
     _Atomic uint64_t file_bytes_max; /* block_store_file_bytes_max() */
 
@@ -198,7 +204,7 @@ struct block_store {
 
     int mark_fd;
     uint64_t mark_ns;                      /* when index.mark was written last */
-    uint64_t names;                        /* counts the names that were given to files */
+    uint64_t names;                        /* counts the directory entries that were created for data files */
     uint64_t folder_synced[BLOCK_FOLDERS]; /* for each folder: the value of `names` up to which it is synced */
     uint64_t group_names;                  /* `names` at the last check of block_group.c */
     bool group_works, group_busy;

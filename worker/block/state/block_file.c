@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Resident files (backing files, segments and bundles): the table, their descriptors, creation and deletion. */
+/*
+ * Keeps the block store's data files (backing files, segments and bundles) in a table in memory, limits their open
+ * descriptors, and creates, syncs and deletes them.
+ */
 #include "worker/block/state/block_file.h"
 
 #include <fcntl.h>
@@ -53,7 +56,8 @@ struct block_file *block_file_hold_id(struct block_store *s, uint64_t id)
     return NULL;
 }
 
-/* Move an unused file to the graveyard, so that no close() happens under the lock. */
+/* If nobody uses the file, move it to the list of files that are closed later, so that no close() happens under the
+ * lock. */
 static void forget_if_unused(struct block_store *s, struct block_file *f)
 {
     if (f->refs || f->users || f->loading || f->busy)
@@ -134,9 +138,10 @@ static int load(struct block_store *s, struct block_file *f)
     return r == -ENOENT ? 0 : r;
 }
 
-/* Apply a release of descriptors that came while the file was not in memory. The index finds no file by its id, so a
- * file that is not resident misses its release. The worker may also have lost its list of holders. So such a file is
- * evicted like any other, but is never punched in this boot. Lock held, but released meanwhile. */
+/* Check whether the clients released a newly loaded, exported file while it was not in memory. The index cannot find a
+ * file by its id, so such a release is missed. If no client has the file now, it may be evicted like any other. But it
+ * is never punched in this boot, because the worker may have lost its list of clients. Lock held, but released during
+ * the check. */
 static void catch_up_on_release(struct block_store *s, struct block_file *f)
 {
     pthread_mutex_unlock(&s->lock);
@@ -219,8 +224,9 @@ bool block_file_out(const struct block_store *s, const struct block_file *f)
 
 /* ---- descriptors ---- */
 
-/* If too many descriptors are open, take one that can be closed out of the table. Returns -1 if there is none. Then
- * *ret_sync is NULL, or a file, now in use, that has to be synced first. Lock held. */
+/* If too many descriptors are open, remove an idle one from the table and return it for closing. Returns -1 if there is
+ * none. Then *ret_sync is NULL, or a file that must be synced before it can be closed; the caller counts as its user.
+ * Lock held. */
 static int closable_descriptor(struct block_store *s, struct block_file **ret_sync)
 {
     *ret_sync = NULL;
@@ -354,7 +360,7 @@ static int sync_data(struct block_store *s, struct block_file *f, bool always)
     }
     f->syncing = true;
     f->changes +=
-        /* The writes are an earlier process's: one sync serves all entries. */
+        /* Count an earlier process's writes to a bundle as one change, so that one sync serves all its entries. */
         !f->changes && f->type == BLOCK_FILE_BUNDLE;
     uint32_t changes = f->changes;
     pthread_mutex_unlock(&s->lock);
@@ -391,13 +397,13 @@ static int sync_file(struct block_store *s, struct block_file *f, bool always)
         r = sync_folder(s, f->type == BLOCK_FILE_BACKING ? f->id & 0xff : shared, folder, named);
         if (r == 0 && written)
             r = sync_folder(s, BLOCK_FOLDER_WRITTEN, "written", named);
-        if (block_io_lost(r)) /* the next process does not know that the name is new */
+        if (block_io_lost(r)) /* the next process would not know that the directory entry is unsynced */
             return block_store_fail_sync(s, r, "sync of a folder");
         if (r < 0)
             return block_store_io_error(s, r, "sync of a folder");
     }
     pthread_mutex_lock(&s->lock);
-    f->fresh &= f->named != named; /* the file stays fresh if it got its second name during the sync */
+    f->fresh &= f->named != named; /* the folder needs another sync if the file got a hard link meanwhile */
     s->stats.file_syncs += !on_disk;
     pthread_mutex_unlock(&s->lock);
     return 0;
@@ -493,7 +499,7 @@ void block_file_put_row(struct block_store *s, struct block_batch *batch, const 
     };
     block_batch_put(batch, &key, &row, sizeof(row));
     struct block_row_key creating = block_key_u64(BLOCK_ROW_CREATING, f->id);
-    /* Always delete the creating row: a sync may come before the file's first row. */
+    /* Always delete the row that marks the file as being created: a sync may come before the file's first row. */
     block_batch_delete(batch, &creating);
 }
 
@@ -607,7 +613,7 @@ int block_file_unlink(struct block_store *s, struct block_file *f, uint64_t byte
     pthread_mutex_unlock(&s->lock);
     int r = block_file_unlink_names(s, f);
     if (r < 0)
-        return r; /* the creating row stays, so the next start unlinks the file */
+        return r; /* BLOCK_ROW_CREATING stays in the index, so the next start unlinks the file */
     pthread_mutex_lock(&s->lock);
     if (block_file_out(s, f))
         block_space_left(s, (int64_t)bytes);
@@ -652,7 +658,7 @@ static int reap(struct block_store *s, struct block_file *f, bool sync)
         r = batch ? 0 : -ENOMEM;
         if (r == 0) {
             block_file_put_going(s, batch, f, bytes);
-            if (block_file_out(s, f)) { /* the bytes stay charged */
+            if (block_file_out(s, f)) { /* clients have the file open, so its bytes still count as used */
                 struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
                 block_batch_add(batch, &used, (int64_t)bytes);
             }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A table of change counters in shared memory, which clients of this host map. block_trust.c says what it is for;
- * block_store.h has its functions.
+ * A table of change counters in shared memory, by which clients of this host notice that a block's state has changed.
+ * block_trust.c has the rules, and block_store.h the functions.
  */
 #pragma once
 

@@ -12,8 +12,9 @@
 
 #define GROUP_MIN 256 /* with fewer new files, each gets its own fdatasync */
 
-/* Returns how many new files wait for a sync. Such files are always open. Lock held. */
-static uint32_t enlist(struct block_store *s)
+/* Note the change count of each new file that waits for a sync, and return how many there are. Such files are always
+ * open. Lock held. */
+static uint32_t note_new_files(struct block_store *s)
 {
     uint32_t count = 0;
     list_for_each (e, &s->open_files) {
@@ -45,7 +46,7 @@ void block_group_sync(struct block_store *s)
     bool worth = s->group_works && names - s->group_names >= GROUP_MIN;
     if (worth) {
         s->group_names = names;
-        s->group_busy = worth = enlist(s) >= GROUP_MIN;
+        s->group_busy = worth = note_new_files(s) >= GROUP_MIN;
     }
     pthread_mutex_unlock(&s->lock);
     if (!worth)

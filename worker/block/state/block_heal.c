@@ -103,7 +103,8 @@ static int carry_row(struct healing *h, const struct block_row_key *block, enum 
     return r == -ENOENT ? 0 : r;
 }
 
-/* Copy all rows of the file to the new index. Errors: -ENOENT they describe no written data; those of damage. */
+/* Copy all rows of the file to the new index. Errors: -ENOENT the rows describe no written data; the errors of a
+ * damaged index. */
 static int carry_file(struct healing *h, uint64_t inode, uint64_t id)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, inode), key;
@@ -262,7 +263,7 @@ static int keep_bundle(void *arg, uint64_t id)
         else if (r == 0 && block_entry_head_check(&head) == 0 && head.length <= BLOCK_PACKED_MAX)
             r = heal_entry(h, fd, id, &head);
     }
-    /* This row makes the sweep delete the bundle if it is empty. */
+    /* Add an empty garbage row, so that block_sweep.c deletes the bundle if it has no entries left. */
     struct block_row_key key = block_key_block(BLOCK_ROW_GARBAGE, id, 0);
     struct block_row_garbage garbage = {0};
     block_batch_clear(h->batch);
@@ -289,7 +290,8 @@ static int keep_headless(struct healing *h)
     return r;
 }
 
-/* Copy the roles (block_move.h) to the new index. Without its role, a copy that has moved away would be valid again. */
+/* Copy the rows that record moves between volumes (roles, block_move.h) to the new index. Without its row, a copy that
+ * has moved away would be valid again. */
 static int keep_roles(struct healing *h)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_ROLE), key;
@@ -319,8 +321,8 @@ static int read_limits(struct healing *h)
     return 0;
 }
 
-/* Returns whether the error means that the old index is damaged. Without the old index all written data counts as lost.
- * A limit or a permission must not cause that. */
+/* Returns whether the error means that the old index is damaged. Giving up the old index loses all written data, so a
+ * resource limit or a missing permission must not count as damage. */
 static bool is_damage(int r)
 {
     return r == -CV_BAD_CHECKSUM || r == -ENOENT || disk_error_condemns(r);
@@ -383,7 +385,7 @@ static int remake_folders(struct healing *h)
     return r;
 }
 
-static int swap(struct healing *h)
+static int swap_indexes(struct healing *h)
 {
     int r = block_io_unlink(h->dir->fd, "index.mark");
     if (r < 0)
@@ -413,7 +415,7 @@ int block_heal(const char *path, struct block_dir *d, int why, uint64_t *ret_los
     h.old = block_index_free(h.old);
     h.fresh = block_index_free(h.fresh);
     if (r == 0)
-        r = swap(&h);
+        r = swap_indexes(&h);
     if (r < 0)
         return log_error(r, "%s: healing", path);
     log_info("%s: healed: %" PRIu64 " written files kept, %" PRIu64 " of them lost", path, h.retained, h.lost);

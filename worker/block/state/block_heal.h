@@ -18,6 +18,7 @@ bool block_heal_wanted(struct block_dir *d);
 /* Heal the open (locked) directory at path. why: what was found, for the log. *ret_lost: files marked lost. */
 int block_heal(const char *path, struct block_dir *d, int why, uint64_t *ret_lost);
 
-/* Write the first rows of an index: its owner, and where file ids and checksum_seq begin. */
+/* Write the first rows of an index: its cluster and worker, and the first file id and checksum_seq. all_in_doubt: all
+ * existing chunks must be verified before they are served. */
 int block_heal_first_rows(struct block_index *x, const struct block_identity *d, uint64_t file_id,
                           uint64_t checksum_seq, bool all_in_doubt);

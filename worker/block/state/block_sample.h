@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Sampled reads of chunks, which a store hands to block_curve.h. A chunk's hash decides whether it is in the sample, so
- * the sample has all reads of that chunk or none.
+ * A sample of the reads of chunks, from which block_curve.h estimates the hit rates of other cache sizes. A chunk's
+ * hash decides whether it is in the sample, so the sample has all reads of that chunk or none.
  */
 #pragma once
 

@@ -3,9 +3,9 @@
  * Detects that another program has truncated a backing file.
  *
  * The store checks the size at a write, at a sync, when it checksums, and after a short read. If the file is too short,
- * its open chunks become torn from there on, and its checksummed chunks are verified again. Writes continue once the
- * index has recorded that. A file that is only cached has CRCs for all its chunks, and a fill that finds it shorter has
- * them verified again.
+ * the rest of its open chunks is marked as lost (torn), and its checksummed chunks are verified again. Writes continue
+ * once the index has recorded that. A file that is only cached has CRCs for all its chunks, and a fill that finds it
+ * shorter has them verified again.
  */
 #include "worker/block/state/block_size.h"
 
@@ -43,7 +43,7 @@ static void tear(struct block_store *s, struct block *b, uint64_t chunks, uint32
 }
 
 /* Mark the truncated parts of the file's resident blocks as lost. Returns false if we have changed the size ourselves,
- * or another thread was first. *ret_kept: how much is intact. */
+ * or another thread has marked them already. *ret_kept: the size of the intact part. */
 static bool tear_resident(struct block_store *s, struct block_file *f, uint64_t *ret_kept)
 {
     pthread_mutex_lock(&s->lock);
@@ -73,7 +73,7 @@ static int load_block(struct block_store *s, struct block_file *f, uint32_t inde
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
-    if (tears && b->file == f && !b->truncations) /* a resident block was torn already */
+    if (tears && b->file == f && !b->truncations) /* a block that was in memory has been marked already */
         tear(s, b, b->open, block_bytes_below(b, size));
     block_unhold_locked(s, b);
     pthread_mutex_unlock(&s->lock);
@@ -112,7 +112,7 @@ void block_size_check(struct block_store *s, struct block_file *f)
 
 /* ---- before writes ---- */
 
-/* Returns whether the block's row records all its torn ranges. Lock held. */
+/* Returns whether the block's index row records all its lost (torn) ranges. Lock held. */
 static bool row_has_all_torn(const struct block *b)
 {
     for (const struct block_stretch *t = b->torn.at; t < b->torn.at + BLOCK_STRETCHES && t->to; t++) {
@@ -123,7 +123,8 @@ static bool row_has_all_torn(const struct block *b)
     return true;
 }
 
-/* Returns whether the next start could learn of a loss only from the file's size. Lock held. */
+/* Returns whether the index has not recorded a loss yet. After a crash, only the file's short size would then reveal
+ * the loss, so no write may extend the file. Lock held. */
 static bool size_is_needed(const struct block_file *f)
 {
     list_for_each (e, &f->blocks) {
@@ -169,7 +170,8 @@ int block_size_write(struct block_store *s, struct block_file *f, const void *p,
     return r;
 }
 
-/* Returns whether a trusted chunk reaches beyond size. Such a chunk is in a hole, or was truncated. Lock held. */
+/* Returns whether a chunk that is verified, or being verified, reaches beyond `size`. Such a chunk is in a hole, or was
+ * truncated. Lock held. */
 static bool trusts_beyond(const struct block_file *f, uint64_t size)
 {
     list_for_each (e, &f->blocks) {
@@ -181,8 +183,8 @@ static bool trusts_beyond(const struct block_file *f, uint64_t size)
     return false;
 }
 
-/* A file that is only cached has CRCs for all its chunks. They must be verified again before a fill hides a truncation.
- * Lock held. */
+/* If a file without written data has become shorter, have all its chunks verified again. This must happen before a fill
+ * extends the file and so hides the truncation. Lock held. */
 static void doubt_if_truncated(struct block_store *s, struct block_file *f)
 {
     const uint64_t size = block_size_of(f);

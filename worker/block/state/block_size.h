@@ -10,20 +10,22 @@
 
 #include "worker/block/state/block_state.h"
 
-/* The size as the kernel has it. */
+/* Returns the file's current size, from the kernel. */
 uint64_t block_size_of(const struct block_file *f);
 
-/* If the file is too short, the open chunks that may have lost bytes become torn, and checksummed chunks are verified
- * again. Call it after reading bytes that no CRC covers. In use, lock not held, BLOCKING. */
+/* Check whether another program has truncated the file. If so, the bytes that open chunks may have lost give errors
+ * from now on, and checksummed chunks are verified again. Call it after reading bytes that no CRC covers, with the file
+ * open (block_file_use()). Lock not held, BLOCKING. */
 void block_size_check(struct block_store *s, struct block_file *f);
 
 /* block_size_check() before chunks of the file are opened or written, also for blocks that are not loaded. Errors:
- * -EAGAIN sync the file first, so that its rows know of a loss; those of block_hold(). */
+ * -EAGAIN sync the file first, so that the index records the lost bytes; those of block_hold(). */
 int block_size_before_write(struct block_store *s, struct block_file *f);
 
 /* block_size_before_write(), then the write. It reports a disk error to the store itself. Errors: those above, and
  * those of block_io_write(). */
 int block_size_write(struct block_store *s, struct block_file *f, const void *p, uint32_t n, uint64_t at);
 
-/* Write bytes that get their CRCs at once. Errors: -CV_BUSY until the sync mark advances; -CV_NO_SPACE. */
+/* Write fetched or copied bytes, which get their CRCs at once, after checking for a truncation. Errors: -CV_BUSY a loss
+ * must be recorded first: retry after the next periodic sync; -CV_NO_SPACE. */
 int block_size_fill(struct block_store *s, struct block_file *f, const void *p, uint32_t n, uint64_t at);

@@ -22,7 +22,7 @@
 
 #define SEGMENTS_MIN 8ull
 #define BALLAST_MAX  (32ull << 20) /* the most space that is kept for the index to write out its memtables */
-/* Lifetime of a writer's claim on free space; a waiting writer renews it sooner. */
+/* How long fills leave space free for a writer that waits for it. The writer's retries extend the time. */
 #define WANTED_NS  (200 * NS_PER_MS)
 #define LEAVING_NS (2 * NS_PER_S) /* descriptors that are not released within this time may never be */
 
@@ -56,7 +56,8 @@ uint64_t block_space_in_reserve(struct block_store *s, uint64_t bytes)
     return n;
 }
 
-/* Reserve the bytes if they fit. Errors: -EAGAIN after an eviction; -CV_NO_SPACE not even then. Lock held. */
+/* Reserve the bytes if they fit. Errors: -EAGAIN they may fit after an eviction; -CV_NO_SPACE do not evict for them.
+ * Lock held. */
 static int take_space(struct block_store *s, uint64_t bytes, enum block_space_for what)
 {
     uint64_t others = what == BLOCK_SPACE_CLEAN ? wanted(s) : 0;
@@ -117,7 +118,8 @@ void block_space_owe(struct block_store *s, uint64_t bytes)
     s->capacity = max(s->capacity, s->used + s->reserved); /* shrink() lowers the capacity again */
 }
 
-/* used is a sum from the index, and may have been made by an earlier version: a wrong one is not worth an abort, but in tests. */
+/* `used` is loaded from the index, where an earlier release may have left a wrong sum. So freeing more than is used
+ * only logs a warning, and aborts only in sanitizer builds. */
 void block_space_free(struct block_store *s, uint64_t bytes)
 {
     assert(!BOUND_SANITIZED || bytes <= s->used);

@@ -8,16 +8,17 @@
  * Lock not held. Errors: -EAGAIN evict first; -CV_NO_SPACE that would not help. */
 int block_space_try_reserve(struct block_store *s, uint64_t bytes, enum block_space_for what, bool again);
 
-/* Reserve from the space set aside for entries that survive an eviction. It counts as space for written data. */
+/* Reserve from the one segment of space that is held back for the small files that an eviction keeps. The reservation
+ * counts as space for written data. */
 int block_space_reserve_survivor(struct block_store *s, uint64_t bytes);
 
 void block_space_unreserve(struct block_store *s, uint64_t bytes, enum block_space_for what); /* lock held */
 
-/* take: reserved bytes become used. free: used bytes become free. Lock held. */
+/* block_space_take() turns reserved bytes into used bytes. block_space_free() frees used bytes. Lock held. */
 void block_space_take(struct block_store *s, uint64_t bytes, enum block_space_for what);
 void block_space_free(struct block_store *s, uint64_t bytes);
 
-/* Charge bytes that are on the disk already, also above the capacity. Lock held. */
+/* Count bytes that are on the disk already as used, even if that exceeds the capacity. Lock held. */
 void block_space_owe(struct block_store *s, uint64_t bytes);
 
 /* Returns how many bytes must be freed before `bytes` fit. */
@@ -26,7 +27,8 @@ uint64_t block_space_missing(struct block_store *s, uint64_t bytes);
 /* As block_space_missing(), if options.reserve_bytes must also stay free. */
 uint64_t block_space_in_reserve(struct block_store *s, uint64_t bytes);
 
-/* Bytes of unlinked files that are likely to be free soon: descriptors are still being given back. Lock held. */
+/* Returns the bytes of unlinked files that will probably be free soon, because clients are still closing their
+ * descriptors. Lock held. */
 uint64_t block_space_leaving(const struct block_store *s);
 
 /* Change `left`, the bytes of unlinked files that clients still have open. Lock held. */
@@ -37,5 +39,5 @@ void block_space_left(struct block_store *s, int64_t delta);
  * bytes count as the capacity, until block_space_refresh() finds free space again. */
 int block_space_write_error(struct block_store *s, int r, const char *what);
 
-/* Follow the free space of the file system, and RLIMIT_FSIZE. BLOCKING. */
+/* Update the store's limits from the file system's free space and from RLIMIT_FSIZE. BLOCKING. */
 void block_space_refresh(struct block_store *s);

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Resident blocks: the table, loading from the index, unloading when the memory budget is used up. */
+/*
+ * Keeps the state of the block store's blocks in a hash table. It loads blocks from the index, and unloads them when
+ * the memory budget is used up.
+ */
 #include "worker/block/state/block_state.h"
 
 #include <fcntl.h>
@@ -113,15 +116,16 @@ static void count_unloaded(struct block_store *s)
                  s->options.dirs[0].path, (unsigned long long)s->block_count);
 }
 
-/* Returns how many other blocks are checked before b is unloaded. Open blocks are protected only while few. */
+/* Returns how many other blocks the search tries before it may unload b. Blocks that are being written are spared
+ * longest, but only while they are under a quarter of the table. */
 static int checks_before_eviction(const struct block_store *s, const struct block *b)
 {
     return b->watched && s->opened_count < s->block_count / 4 ? 512 : b->heat.high ? 64 : 0;
 }
 
-/* Unload one block that was not used lately, with the clock algorithm; a cold one if one is near. The search is
- * bounded, but recently used blocks do not count: each use pays for one check, and the whole table may be such
- * blocks. */
+/* Unload one block that was not used lately, with the clock algorithm. A rarely read block is preferred if one is near.
+ * The search is bounded. Recently used blocks do not count against the bound, because the whole table may consist of
+ * them; each is skipped only once per use. */
 static bool unload_one(struct block_store *s)
 {
     for (int i = 0; i < 1024 && !list_empty(&s->lru);) {
@@ -175,15 +179,16 @@ static bool in_doubt(struct block_store *s, uint64_t checksum_seq)
     return found;
 }
 
-/* Determine a loaded block's length. A block with a writing row may have grown since its block row was written, and the
- * file's size says how far. A block without one has not grown: a power cut may have taken its end, which a later block
- * would make look like zeros. */
+/* Determine a loaded block's length. If the index marks the block as being written, it may have grown since its row was
+ * saved, and the file's size says how far. Otherwise the file's size is ignored: a power cut may have lost the block's
+ * end, and a later block in the file would make that end look like zeros. */
 static int load_length(struct block_store *s, struct block *b, struct block_file *f, uint32_t *ret_in_file)
 {
     struct block_row_key key = block_key_block(BLOCK_ROW_WRITING, b->inode, b->index);
     struct block_row_writing writing;
     int r = block_index_get(s->index, &key, false, &writing, sizeof(writing));
-    if (r < 0 || writing.boot != s->disk_boot) /* another boot: the start has truncated the block */
+    /* Written in another boot: the recovery at start has truncated the block. */
+    if (r < 0 || writing.boot != s->disk_boot)
         return r == -ENOENT ? 0 : r;
     char name[BLOCK_NAME_MAX];
     struct stat st;
@@ -376,8 +381,8 @@ static bool surely_lacks(struct block_store *s, struct block_row_key key)
     return block_index_get(s->index, &key, true, &row, sizeof(row)) == -ENOENT;
 }
 
-/* The block stays in the table until its next holder leaves. While loads find their blocks (expects_absent is off),
- * this extra lookup is skipped. */
+/* An absent block stays in the table until the next thread that takes a reference drops it. While lookups find existing
+ * blocks (expects_absent is off), this extra lookup is skipped. */
 bool block_prepare_absent(struct block_store *s, uint64_t inode, uint32_t index)
 {
     pthread_mutex_lock(&s->lock);
@@ -465,7 +470,7 @@ uint64_t block_charge(const struct block *b, uint64_t chunks)
 {
     uint64_t sum = 0;
     if (b->packed)
-        return 0; /* the block's segment or bundle is charged instead */
+        return 0; /* the space is accounted to the block's segment or bundle instead */
     for (uint64_t left = chunks; left; left &= left - 1)
         sum += block_chunk_charge(b, (uint32_t)__builtin_ctzll(left));
     return sum;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The in-memory state of blocks: loading, holding and claiming them, and writing their index rows. */
+/*
+ * The in-memory state of the block store's blocks, with the functions that load them, count references to them (hold),
+ * lock them exclusively (claim), and write their index rows.
+ */
 #pragma once
 
 #include "worker/block/state/block_evict.h"
@@ -16,7 +19,7 @@ struct block {
     uint64_t inode, version, base_version, epoch;
     uint64_t present, open; /* masks of chunks; open is a subset of present */
     uint64_t filling;       /* chunks that a fill owns */
-    uint64_t checked;       /* chunks whose CRCs were verified or made, and are still trusted: block_trust.c */
+    uint64_t checked;       /* chunks whose CRCs were verified or computed, and need no new check yet: block_trust.c */
     uint64_t checking;      /* chunks being verified, by threads that share the block's claim */
     uint64_t opening;       /* chunks verified for a change that will open them; until the claim ends */
     uint64_t written;       /* chunks with content newer than base_version */
@@ -26,12 +29,13 @@ struct block {
     uint64_t round;         /* the sync round that makes the block durable: block_await_round() */
     struct block_heat heat;
     uint32_t index, length, base_length, attachment;
-    uint32_t allocated;          /* open chunks are charged up to here */
+    uint32_t allocated;          /* the space of open chunks is accounted up to this offset */
     uint32_t durable;            /* if dirty: the bytes that are on disk, as in the row */
     uint32_t in_file;            /* as in struct block_row_block */
     uint32_t truncations;        /* how often the block, or its part of the file, became shorter */
     struct block_stretches torn; /* lost bytes: reads give -CV_DATA_DAMAGED */
-    /* The torn ranges as the row has them: rewritten bytes stay in them until they are on disk. */
+    /* The lost ranges as the index row has them. Unlike in `torn`, rewritten bytes stay in them until they are
+     * synced. */
     struct block_stretches mended;
     struct block_stretches gaps;   /* some of the newest ranges that were never written */
     uint64_t blank;                /* chunks that were opened for a write which has not begun yet */
@@ -44,16 +48,16 @@ struct block {
         uint16_t units;  /* mask of the 64 KiB units that this pass has read */
     } passes[4];         /* readers' recent passes through chunks: block_use.c */
     uint32_t used_s;     /* when the block was last fetched or read; 0: not since it was loaded */
-    uint32_t used_stamp; /* the time of the last use, counted in units of evicted data */
+    uint32_t used_stamp; /* the time of the last use, on a clock that advances with the evicted bytes */
     uint32_t warm_bytes; /* the block's part of stats.warm_bytes */
     uint32_t refs, readers, writers;
     uint32_t calm;      /* passes of checksum_idle_blocks() since the last write */
-    uint16_t claimants; /* threads that wait in block_claim() */
+    uint16_t claimants; /* threads that wait for the block's exclusive lock in block_claim() */
     uint8_t shift;      /* if bundled: block_shift of the block's row */
     bool exists;        /* the block has a row in the index */
     bool loading, busy, packed, pinned, lost;
-    bool unsaved;       /* length or torn are newer than the row's */
-    bool watched;       /* the block has its writing row, so it may be written */
+    bool unsaved;       /* `length` or `torn` has changed since the index row was written */
+    bool watched;       /* the index marks the block as being written (BLOCK_ROW_WRITING), so writes may begin */
     bool cleaning;      /* a thread is in block_write_clean() */
     bool unread;        /* the block was not read since its last fill */
     bool prefetched;    /* the block was prefetched, and no reader or eviction has visited it since */
@@ -69,7 +73,7 @@ static inline uint32_t block_pages(uint32_t end, uint32_t chunk)
     return (n + BLOCK_PAGE - 1) / BLOCK_PAGE;
 }
 
-/* What a chunk is charged, in bytes. */
+/* Returns the bytes of space that are accounted for a chunk of so many pages. */
 static inline uint32_t block_pages_charge(uint8_t page_shift, uint32_t pages)
 {
     return ((pages + (1u << page_shift) - 1) >> page_shift << page_shift) * BLOCK_PAGE;
@@ -87,8 +91,9 @@ uint64_t block_charge(const struct block *b, uint64_t chunks);
 /* Returns the block, or NULL if it is not in memory. Lock held. */
 struct block *block_find(struct block_store *s, uint64_t inode, uint32_t index);
 
-/* The block, loaded if need be; exists says whether there is anything. Lock not held, BLOCKING. Ends with
- * block_unhold(). Errors: -CV_BUSY the memory budget is used up by blocks in use. */
+/* Get a reference to the block, and load it if needed. `exists` says whether the store has anything of it. Lock not
+ * held, BLOCKING. block_unhold() drops the reference. Errors: -CV_BUSY the memory budget is used up by blocks in
+ * use. */
 int block_hold(struct block_store *s, uint64_t inode, uint32_t index, struct block **ret);
 void block_unhold(struct block_store *s, struct block *b);
 void block_unhold_locked(struct block_store *s, struct block *b);
@@ -96,7 +101,7 @@ void block_unhold_locked(struct block_store *s, struct block *b);
 /* Note that b may have open chunks now. Lock held. */
 void block_note_open(struct block_store *s, struct block *b);
 
-/* Call it when the rows of b are committed, and its file is synced or queued for the sync mark. The next sync round
+/* Call it when the rows of b are committed, and its file is synced or queued for the periodic sync. The next sync round
  * then makes all of b durable. Lock held. */
 void block_await_round(struct block_store *s, struct block *b);
 
@@ -105,7 +110,8 @@ void block_claim(struct block_store *s, struct block *b);
 bool block_try_claim(struct block_store *s, struct block *b);
 void block_unclaim(struct block_store *s, struct block *b);
 
-/* Hold and claim the block; unclaim and unhold it. Lock not held. */
+/* block_take() gets a reference to the block and its exclusive lock (claim). block_give_back() releases both. Store
+ * lock not held. */
 int block_take(struct block_store *s, uint64_t inode, uint32_t index, struct block **ret);
 void block_give_back(struct block_store *s, struct block *b);
 
@@ -129,7 +135,7 @@ static inline bool block_bundled(const struct block *b)
     return b->packed && block_dirty(b);
 }
 
-/* Assert the invariants that hold whenever a block changes hands. Lock held. */
+/* Assert the invariants that are true whenever a thread releases a block. Lock held. */
 static inline void block_check_state(const struct block *b)
 {
     assert(!((b->open | b->written | b->doubt | b->damaged | b->checked) & ~b->present));
@@ -145,7 +151,7 @@ static inline void block_check_state(const struct block *b)
                           b->file->type == (block_dirty(b) ? BLOCK_FILE_BUNDLE : BLOCK_FILE_SEGMENT)));
 }
 
-/* Chunks that can be fetched again. */
+/* Returns the chunks that eviction may drop, because they can be fetched again. */
 static inline uint64_t block_clean_chunks(const struct block *b)
 {
     return b->pinned || b->lost ? 0 : block_dirty(b) ? b->present & ~b->written & ~b->open : b->present;
@@ -177,14 +183,16 @@ static inline int64_t block_packed_bytes(uint32_t length)
                      BLOCK_SEGMENT_ALIGN);
 }
 
-/* Commit the versions, the epoch and the flag lost of a claimed block; the rest of its row stays. Lock not held, BLOCKING. */
+/* Write the versions, the epoch and the flag `lost` of a claimed block to its index row, and keep the rest of the row.
+ * Lock not held, BLOCKING. */
 int block_edit_row(struct block_store *s, const struct block *b, bool sync);
 
-/* Add the writing row before the block is written. Delete it when the whole block is checksummed, or gone. */
+/* These add and delete the index row that marks a block as being written. Add it before the first write. Delete it when
+ * the whole block is checksummed, or gone. */
 void block_put_writing(struct block_store *s, struct block_batch *batch, const struct block *b);
 void block_put_writing_end(struct block_batch *batch, const struct block *b);
 
-/* Is the row older than what is in memory? */
+/* Returns whether a written block's index row is behind its state in memory. */
 static inline bool block_unsaved(const struct block *b)
 {
     return b->exists && b->version != b->base_version &&
@@ -200,5 +208,5 @@ static inline uint32_t block_bundled_bytes(uint32_t length)
 /* Converts an offset in the block to an offset in its data file. */
 uint64_t block_place_of(const struct block *b, uint32_t offset);
 
-/* How much of the block lies in a backing file of this size. */
+/* Returns how many bytes of the block a backing file of this size contains. */
 uint32_t block_bytes_below(const struct block *b, uint64_t size);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How long a verified chunk is trusted (`checked`): while all of it stays in the page cache, and nobody finds it damaged.
+ * Decides when a chunk must be verified against its CRCs again. A verified chunk is trusted (`checked`) while all of it
+ * stays in the page cache, and nobody finds it damaged.
  *
  * The kernel does not report an evicted page, so readers query the page cache before they read. A read from the disk
  * makes the kernel read ahead, and those pages would look as if they had stayed. So the chunks that follow are checked
@@ -15,11 +16,12 @@
  * - A page changes in memory, or another program, such as a backup, has brought it back from the disk.
  * - A page leaves the cache between the query and the read. Consecutive reads below 64 KiB in one chunk share a query
  *   for 10 ms.
- * - A page leaves while the block is open in a client that cannot ask. That is a client of another user than the worker's without CAP_FOWNER,
- *   or a program on libcurvine under a seccomp filter. The worker checks for such clients when they open the block.
- * On tmpfs, and where mincore shows nothing, worker.verify=disk acts as once. Readers on tmpfs still notice a hole in cached data, unless they
- * read by passthrough or curvine_extents. A chunk is also verified before a part of it changes. If written data is damaged, a write then
- * fails, and a truncation leaves the rest of the chunk torn.
+ * - A page leaves while the block is open in a client that cannot ask. That is a client of another user than the
+ *   worker's without CAP_FOWNER, or a program on libcurvine under a seccomp filter. The worker checks for such clients
+ *   when they open the block.
+ * On tmpfs, and where mincore shows nothing, worker.verify=disk acts as once. Readers on tmpfs still notice a hole in
+ * cached data, unless they read by passthrough or curvine_extents. A chunk is also verified before a part of it
+ * changes. If written data is damaged, a write then fails, and a truncation marks the rest of the chunk as lost.
  */
 #include "worker/block/state/block_trust.h"
 
@@ -183,7 +185,8 @@ void block_trust_before_read(struct block_store *s, struct block *b, uint32_t of
         return;
     bool in_memory = is_in_memory(s, f->fd, block_place_of(b, offset), n);
     if (f->type != BLOCK_FILE_BACKING) {
-        if (!in_memory) /* the neighbours are too many to check, and quick to verify again */
+        /* A segment has too many files to check which were read ahead, and they are quick to verify again. */
+        if (!in_memory)
             block_trust_withdraw_file(s, f);
         return;
     }
@@ -222,7 +225,7 @@ void block_read_from_disk(struct block_store *s, const struct block_read *r, uin
         (void)posix_fadvise(r->fd, (off_t)at, BLOCK_AROUND_BYTES, POSIX_FADV_WILLNEED);
 }
 
-/* Only a packed block becomes trusted here: other blocks may have changed in place meanwhile. */
+/* Only a packed block counts as verified after this, because other blocks may have changed in place since the read. */
 void block_read_matched(struct block_store *s, const struct block_read *r)
 {
     struct block *b = r->block;

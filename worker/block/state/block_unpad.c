@@ -8,7 +8,7 @@
 #include "base/bytes.h"
 #include "worker/block/state/block_commit.h"
 
-/* Where the file ends according to the rows of its blocks. */
+/* Compute where the file ends, according to the index rows of its blocks. */
 static int find_end_of_rows(struct block_store *s, uint64_t inode, const struct block_row_file *file, uint64_t *ret)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, inode), key;
@@ -26,8 +26,9 @@ static int find_end_of_rows(struct block_store *s, uint64_t inode, const struct 
     return r;
 }
 
-/* Truncate a padded file to its true size. Writes that were not synced may lie beyond the rows. If they ended in a
- * zero, a row has their reach. The file only shrinks, so one that another program has truncated stays too short. */
+/* Truncate a file that 0.5 extended with a hole to its true size: `end`, or its last non-zero byte if unsynced writes
+ * lie beyond that. If such writes ended in a zero, `end` includes them already (block_row_block.reach). The file only
+ * shrinks, so one that another program has truncated stays too short. */
 static int shrink(struct block_store *s, uint64_t file_id, uint64_t end)
 {
     char name[BLOCK_NAME_MAX];

@@ -12,8 +12,8 @@
 
 /* ---- reads ---- */
 
-/* Add a read to the sample for block_curve.h. While the sample is full, no read counts, so the share of misses stays
- * true. */
+/* Add a read to the sample from which block_curve.h estimates hit rates. While the sample's buffer is full, reads are
+ * not counted at all, so the ratio of misses stays right. */
 static void sample(struct block_store *s, struct block *b, uint64_t chunks)
 {
     struct block_samples *all = &s->samples;
@@ -48,8 +48,8 @@ static void count_read(struct block_store *s, struct block *b, uint64_t chunks)
         list_push_back(&s->hot, &b->of_hot);
 }
 
-/* Returns whether this read begins a new pass through the chunk. One pass through a chunk counts once, also when its
- * pieces come out of order. It ends when a unit is read again. */
+/* Returns whether this read begins a new pass through the chunk. All reads of one pass count as a single use, even if
+ * they come out of order. A pass ends when a 64 KiB unit is read again. */
 static bool begins_pass(struct block *b, uint32_t chunk, uint32_t from, uint32_t to, bool goes_on)
 {
     typeof(b->passes[0]) *pass = &b->passes[chunk % array_size(b->passes)];
@@ -83,7 +83,7 @@ void block_store_opened(struct block_store *s, uint64_t inode, uint32_t index, b
     if (b && !b->loading && again) {
         sample(s, b, b->present & b->fetched);
     } else if (b && !b->loading) {
-        if (b->was_opened) /* the first reader has also read what was fetched after it came */
+        if (b->was_opened) /* count the first opener's reads of the chunks that were fetched after its open */
             b->heat.low |= b->present & ~b->heat.high;
         b->was_opened = true;
         count_read(s, b, b->present);
@@ -110,8 +110,8 @@ static uint32_t read_stamp_of(const struct block_store *s)
     return (uint32_t)(s->overflow.read_bytes / BLOCK_UNIT_BYTES);
 }
 
-/* Count an evicted chunk that is fetched again. When most chunks return early, the data in use fits into the store, and
- * unused old data is in its way. */
+/* Count an evicted chunk that is fetched again, and whether that was early: before programs had read 3/4 of the
+ * capacity. If most return early, the working set would fit into the store, and unused old data should make room. */
 static void note_return(struct block_store *s, const struct block_ghost *g, uint64_t bytes)
 {
     const double part = (double)bytes / (double)(s->capacity + 1);
@@ -119,7 +119,8 @@ static void note_return(struct block_store *s, const struct block_ghost *g, uint
     s->overflow.early += (early - s->overflow.early) * part / (part + 1.0 / 4);
 }
 
-/* Returns how many blocks of its size b stands for; 0: it is not sampled. The sample fills half of the ghosts. */
+/* Returns how many blocks of its size b represents in the sample of evictions; 0: b is not sampled. The rate is chosen
+ * so that the sample fills half of the table of evicted blocks (ghosts). */
 static uint64_t sample_weight(const struct block_store *s, const struct block *b)
 {
     if (!overflows(s))
@@ -142,7 +143,8 @@ void block_use_evicted(struct block_store *s, const struct block *b, uint64_t ch
                               (g->tag == tag ? block_ghost_chunks(g, t, 1) : 0) | chunks};
 }
 
-/* Mark all cached chunks as warm. That includes the refetched ones, which are needed last, but they are few. */
+/* Mark all cached chunks as warm, so that eviction takes them last. That includes the refetched ones, which a loop
+ * needs last, but they are few. */
 static void warm_all(struct block_store *s)
 {
     s->overflow.old_below = s->id_next;
@@ -191,7 +193,7 @@ bool block_use_keeps_prefetched(struct block_store *s, struct block *b)
     return kept;
 }
 
-/* ---- the hand, in a store that overflows ---- */
+/* ---- eviction when not all blocks fit into memory ---- */
 
 bool block_use_keeps_old(struct block_store *s, uint64_t id, uint64_t bytes)
 {

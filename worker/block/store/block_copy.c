@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Copies one block from another volume into a store. A copy is a fill. For a written block it commits no chunk on its
- * way, but all of them in one batch at its end.
+ * Copies one block from another volume into a store. A copy stores its bytes like fetched ones (a fill). For a written
+ * block, it commits all chunks in one batch at its end, so the block appears whole or not at all.
  */
 #include "worker/block/store/block_copy.h"
 
@@ -96,7 +96,8 @@ static bool only_renews(const struct block *b, const struct block_renewal *n)
            b->base_version == g->base_version;
 }
 
-/* Claim a bundled block for a new epoch. This never waits, since the thread has claimed other blocks. */
+/* Take the exclusive lock of a bundled block for a new epoch, or return NULL. Waiting could deadlock, since this thread
+ * has locked other blocks. */
 static struct block *claim_renewable(struct block_store *s, const struct block_renewal *n)
 {
     struct block *b;
@@ -110,7 +111,8 @@ static struct block *claim_renewable(struct block_store *s, const struct block_r
     return claimed ? b : NULL;
 }
 
-/* Sync the block's bytes, and commit its row without a sync. Claimed. */
+/* Sync the block's bytes, and write its row with the new epoch, without a sync of the index. The caller has claimed
+ * b. */
 static int put_renewed(struct block_store *s, struct block *b, const struct block_grant *g)
 {
     const struct block after = {
@@ -194,7 +196,7 @@ static int begin_fill(struct block_copy *c)
     int r = block_fill_begin_chunks(c->s, &key, &p->grant.place, p->chunks, flags, &c->fill);
     if (r == 0 && c->fill->mine != p->chunks)
         r = -CV_BUSY;
-    return r == -EALREADY || r == -ESTALE ? -CV_BUSY : r; /* another thread came since clear_target() */
+    return r == -EALREADY || r == -ESTALE ? -CV_BUSY : r; /* another thread has used the block since clear_target() */
 }
 
 int block_copy_begin(struct block_store *s, const struct block_copy_plan *plan, struct block_copy **ret)
@@ -341,7 +343,8 @@ static int finish_bundled(struct block_copy *c)
     return r < 0 ? r : finish_written(c);
 }
 
-/* Finish the copy of a clean block. A block that was written once refuses lower epochs in its new place, too. */
+/* Finish the copy of a clean block. If the block was once written, its epoch is copied too, so that the new volume also
+ * refuses lower epochs. */
 static int finish_clean(struct block_copy *c)
 {
     struct block_store *s = c->s;

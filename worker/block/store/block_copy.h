@@ -18,9 +18,10 @@
 struct block_copy;
 
 struct block_copy_plan {
-    struct block_grant grant; /* place.length is the block's. Written if key.version differs from base_version */
-    uint64_t chunks;          /* chunks to copy, each up to its own end or the block's */
-    uint64_t written;         /* the copied chunks that the under file system lacks */
+    /* place.length is the block's length. The block is written data if key.version differs from base_version. */
+    struct block_grant grant;
+    uint64_t chunks;  /* chunks to copy, each up to its own end or the block's */
+    uint64_t written; /* the copied chunks that the under file system lacks */
     bool pinned;
     bool bundled; /* a small written file that may go into a bundle; only if the cluster allows bundles */
 };
@@ -48,7 +49,7 @@ int block_copy_write(struct block_copy *c, uint32_t offset, const void *p, uint3
 /* Call it when all bytes are written. The block is then readable. Errors: -EAGAIN bytes are missing. */
 int block_copy_finish(struct block_copy *c);
 
-/* Nothing stays of a written block that was not finished. NULL is fine. */
+/* Free the copy. An unfinished copy of a written block leaves nothing behind. NULL is fine. */
 struct block_copy *block_copy_free(struct block_copy *c);
 DEFINE_CLEANUP(struct block_copy *, block_copy_free)
 

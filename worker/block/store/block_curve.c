@@ -13,9 +13,9 @@
 
 #define HOUR_NS     (3600 * NS_PER_S)
 #define HOURLY_FADE 0.9715 /* the figures halve in 24 hourly steps */
-#define RESIZE_PART 8      /* a change of the capacity by this part makes the figures void */
+#define RESIZE_PART 8      /* the figures are reset when the capacity changes by more than 1/8 */
 #define TODAY_INDEX 2      /* index of the present size (four quarters) in block_curve_quarters */
-#define THIN_PART   32 /* a sample that fills less than this part of the table is not thinned for its rate of reads */
+#define THIN_PART   32     /* many reads lower the sampling rate only if the sample fills at least 1/32 of the table */
 
 const uint8_t block_curve_quarters[BLOCK_CURVE_SIZES] = {1, 2, 4, 6, 8, 12, 16, 32};
 
@@ -28,13 +28,14 @@ struct chunk {
     } states[BLOCK_CURVE_SIZES];
 };
 
-/* A chunk's slot in the simulated clock. Slots are small, because each size's hand passes many chunks that it lacks. */
+/* A chunk's slot in the simulated eviction clock. Slots are small, because the clock of each size must skip many chunks
+ * that only other sizes have. */
 struct place {
     uint16_t chunk;
     uint8_t cached; /* a bit for each simulated size that has the chunk */
 };
 
-/* A cache of one size. */
+/* A simulated cache of one size. */
 struct model {
     uint64_t capacity, used, evicted;
     uint64_t taken; /* bytes that cannot be evicted */
@@ -83,7 +84,7 @@ static void set_heat(struct chunk_state *s, struct block_heat heat)
 }
 
 /* Simulate the eviction clock's visit to a cached chunk. Returns whether the chunk was evicted. */
-static bool visit(struct block_curve *c, unsigned size, struct place *p)
+static bool try_evict(struct block_curve *c, unsigned size, struct place *p)
 {
     struct model *m = &c->models[size];
     struct chunk_state *s = &c->chunks[p->chunk].states[size];
@@ -103,8 +104,9 @@ static bool visit(struct block_curve *c, unsigned size, struct place *p)
     return true;
 }
 
-/* Small files cost more space than their bytes. On average half a segment is empty in each of three places: the open segment of fills,
- * that of survivors, and what an eviction of whole segments frees too much. */
+/* Returns the extra space that a cache of small files needs. On average half a segment is unused in each of three
+ * places: the open segment for fetched files, the open segment for files that survive an eviction, and the excess that
+ * evicting whole segments frees. */
 static uint64_t slack_of(const struct model *m, const struct block_sample *s)
 {
     const bool is_packed = !s->index && !s->chunk && s->bytes <= BLOCK_PACKED_MAX;
@@ -124,7 +126,7 @@ static void make_space(struct block_curve *c, unsigned size, uint64_t bytes)
             rounds++;
         }
         struct place *p = &c->places[m->hand++];
-        if (p->cached >> size & 1 && visit(c, size, p))
+        if (p->cached >> size & 1 && try_evict(c, size, p))
             rounds = 0;
     }
 }
@@ -180,8 +182,8 @@ static bool is_remembered(const struct block_curve *c, const struct place *p)
     return p->cached;
 }
 
-/* Free the chunks that are no longer sampled, or that no size knows any more. */
-static void tidy(struct block_curve *c)
+/* Free the chunks that are no longer sampled, or that no simulated size has cached or remembers as evicted. */
+static void free_unused_chunks(struct block_curve *c)
 {
     uint32_t kept = 0;
     for (unsigned size = 0; size < BLOCK_CURVE_SIZES; size++)
@@ -203,10 +205,10 @@ static void tidy(struct block_curve *c)
     c->count = kept;
 }
 
-static void thin(struct block_curve *c)
+static void halve_sample(struct block_curve *c)
 {
     c->shift++;
-    tidy(c);
+    free_unused_chunks(c);
 }
 
 static int compare(const struct block_sample *a, const struct block_sample *b)
@@ -225,14 +227,15 @@ static void insert(struct block_curve *c, uint32_t at, const struct block_sample
         m->hand += m->hand > at;
 }
 
-/* Run one sampled read through all simulated sizes. A new chunk that was not fetched has been written here, or cached
- * before the worker started. A smaller cache has its share of those. */
+/* Run one sampled read through all simulated sizes. A chunk that is new to the simulation and was not fetched has been
+ * written here, or was cached before the worker started. A smaller size counts a proportional share of those as
+ * hits. */
 static void take_sample(struct block_curve *c, const struct block_sample *s)
 {
     const uint64_t hash = block_sample_hash(s);
     if (c->count == bound(block_curve_chunks))
-        for (tidy(c); c->count > bound(block_curve_chunks) / 4 * 3;)
-            thin(c);
+        for (free_unused_chunks(c); c->count > bound(block_curve_chunks) / 4 * 3;)
+            halve_sample(c);
     if (hash & mask_of(c))
         return;
     const uint32_t at = search_first(i, c->count, compare(&c->chunks[c->places[i].chunk].id, s) >= 0);
@@ -256,7 +259,7 @@ void block_curve_feed(struct block_curve *c, const struct block_samples *samples
         take_sample(c, &samples->taken[i]);
     if (samples->count == bound(block_samples) && samples->mask == mask_of(c) &&
         c->count >= bound(block_curve_chunks) / THIN_PART)
-        thin(c);
+        halve_sample(c);
     pthread_mutex_unlock(&c->lock);
 }
 
@@ -325,7 +328,7 @@ struct block_curve_figures block_curve_calibrated(struct block_curve *c)
     return f;
 }
 
-/* ---- life ---- */
+/* ---- creating and freeing ---- */
 
 int block_curve_new(struct block_curve **ret)
 {

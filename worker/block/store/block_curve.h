@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How many reads would miss with a quarter to eight times this worker's cache. The policy of block_evict.h runs on a sample of the
- * chunks, once for each size: a miniature simulation (Waldspurger et al., USENIX ATC 2017). A sampled chunk weighs as much as all those
- * that it stands for. When the table is full, every other one leaves the sample, so the memory stays below 8 MiB.
+ * Estimates how many reads would miss with a quarter to eight times this worker's cache. The policy of block_evict.h
+ * runs on a sample of the chunks, once for each size: a miniature simulation (Waldspurger et al., USENIX ATC 2017). A
+ * sampled chunk weighs as much as all those that it stands for. When the table is full, every other one leaves the
+ * sample, so the memory stays below 8 MiB.
  *
  * A read counts as its whole chunk, and opening a block on this host as a read of all that is cached of it. Any thread.
  */
@@ -34,6 +35,7 @@ struct block_curve_figures {
 };
 struct block_curve_figures block_curve_figures(struct block_curve *c);
 
-/* The figures that users see. The simulation treats each chunk as a block, and can beat the real store. So the present size gets the real
- * misses, and the hits of smaller sizes shrink in the same proportion. No larger size misses more than the present one. */
+/* Returns the figures that users see. The simulation treats each chunk as a block, and so can have more hits than the
+ * real store. Therefore the present size gets the real misses, and the hits of smaller sizes shrink in the same
+ * proportion. No larger size misses more than the present one. */
 struct block_curve_figures block_curve_calibrated(struct block_curve *c);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Exports descriptors of data files to clients of this host. An exported file is only unlinked, never punched, and
- * stays charged until they are closed.
+ * Exports descriptors of data files to clients of this host. An exported file may be unlinked, but is never punched.
+ * Its bytes count as used until the clients have closed their descriptors.
  */
 #include "worker/block/store/block_export.h"
 
@@ -61,7 +61,7 @@ int block_export(struct block_store *s, const struct block_read *rd, struct bloc
     bool out = block_file_out(s, f), gone = f->retired && !out;
     pthread_mutex_unlock(&s->lock);
     if (gone)
-        r = -ENODATA; /* the file was removed during the export, and is no longer charged */
+        r = -ENODATA; /* the file was removed during the export, and its space is freed */
     else if (!out)
         r = put_exported(s, f, block_file_exported(s, f) ? f->exported ^ BLOCK_EXPORT_IDLE : s->boot);
     pthread_mutex_lock(&s->lock);
@@ -95,7 +95,7 @@ int block_export_until_boot(struct block_store *s, uint64_t file_id)
     return r;
 }
 
-/* Returns 1 if the descriptors of the file in this row are out. */
+/* If clients may have descriptors of the file in this row, keep the file exported until the next boot, and return 1. */
 static int row_until_boot(struct block_store *s, struct block_iter *i, const struct block_row_key *key)
 {
     const bool backing = key->p[0] == BLOCK_ROW_FILE;
@@ -139,7 +139,7 @@ uint64_t block_export_whole_max(struct block_store *s)
     return status.capacity_bytes / 2;
 }
 
-/* Stop charging an unlinked file. Errors: -ENOENT no such file has this id. */
+/* Free the space of an unlinked file that clients had open. Errors: -ENOENT no such file has this id. */
 static int forget_left(struct block_store *s, uint64_t file_id)
 {
     struct block_row_key key = block_key_u64(BLOCK_ROW_LEFT, file_id);
@@ -170,7 +170,8 @@ int block_export_release(struct block_store *s, uint64_t file_id)
     int r = forget_left(s, file_id);
     if (r != -ENOENT)
         return r;
-    /* The file still exists, so it may be punched again. If it is not resident, block_file_hold() catches up. */
+    /* The file is not unlinked, so end its export, and it may be punched again. If it is not in memory,
+     * block_file_hold() applies the release when it loads the file. */
     pthread_mutex_lock(&s->lock);
     struct block_file *f = block_file_hold_id(s, file_id);
     if (f)
@@ -188,7 +189,8 @@ int block_export_release(struct block_store *s, uint64_t file_id)
     }
     if (!gone)
         return r;
-    /* The file was unlinked since the first try; its row is written before it leaves the table. */
+    /* The file may have been unlinked since the first forget_left(), so try again. Its BLOCK_ROW_LEFT is written before
+     * it leaves the table. */
     r = forget_left(s, file_id);
     return r == -ENOENT ? 0 : r;
 }

@@ -7,5 +7,6 @@
 
 #include "worker/block/block_store.h"
 
-/* block_export_until_boot() for every file whose descriptors are out. It reads the rows of all files. Returns how many those are. BLOCKING. */
+/* Call block_export_until_boot() for every file of which clients may have descriptors. This reads the rows of all
+ * files. Returns how many files it has found. BLOCKING. */
 int block_export_all_until_boot(struct block_store *s);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which earlier versions of a written block had the content that it has now (REC lineage of messages_replica.def). Restored masters
- * know only an earlier version. The lineage shows them whether a block was only repaired since, or written.
+ * Stores a written block's lineage: the earlier versions that had the content that it has now (REC lineage of
+ * messages_replica.def). Restored masters know only an earlier version. The lineage shows them whether a block was only
+ * repaired since, or written.
  *
  * No client writes under the version that a repair gives, so every write ends the lineage. Any thread; BLOCKING.
  */
@@ -10,8 +11,8 @@
 #include "wire/message.h"
 #include "worker/block/block_store.h"
 
-/* Read the block's lineage (see the head of this file). It is all zero if none is stored for this version. Errors:
- * those of the index. */
+/* Read which earlier versions of the block had the same content. *ret is all zero if nothing is stored for this
+ * version. Errors: those of the index. */
 int block_lineage_get(struct block_store *s, const struct block_key *key, struct rec_lineage *ret);
 
 /* Store the block's lineage. It reaches the disk with the next sync of the index. Without it, a restore takes the block

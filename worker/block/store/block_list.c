@@ -41,7 +41,7 @@ int block_store_list(struct block_store *s, struct block_cursor *cursor, struct 
     return r < 0 ? block_store_index_error(s, r) : n;
 }
 
-/* Add the charge of the block's chunks that are newer than its base to *bytes. */
+/* Add the disk space of the block's written chunks, which are newer than its base version, to *bytes. */
 static int dirty_bytes(struct block_store *s, const struct block_info *b, uint64_t *bytes)
 {
     struct block_row_key prefix = block_key_block(BLOCK_ROW_CHUNK, b->inode, b->index), key;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The store's work of each second: checksum idle blocks, advance the sync mark, free garbage, compact segments, and
- * evict down to the low water mark.
+ * The block store's maintenance, which runs each second: checksum idle blocks, sync data, free garbage, compact
+ * segments, and evict down to the low watermark.
  */
 #include "base/bound.h"
 #include "base/bytes.h"
@@ -54,7 +54,8 @@ static int compact(struct block_store *s)
     return r == -CV_BUSY ? 0 : r;
 }
 
-/* Returns a held block whose open chunks were not written for a while. NULL: none among the next `*left` blocks. */
+/* Returns a new reference to a block whose open chunks were not written for a while. NULL: there is none among the next
+ * `*left` blocks. */
 static struct block *next_calm(struct block_store *s, uint32_t calm_max, uint32_t *left, struct block_key *ret_key)
 {
     struct block *found = NULL;
@@ -66,7 +67,7 @@ static struct block *next_calm(struct block_store *s, uint32_t calm_max, uint32_
         list_push_back(&s->opened, &b->of_opened);
         if (++b->calm < calm_max || b->writers || b->busy || b->lost)
             continue;
-        if (block_interrupted_has(s, b->inode)) /* checksumming deletes the writing row */
+        if (block_interrupted_has(s, b->inode)) /* a checksum would erase the record of the power cut */
             continue;
         b->calm = 0;
         b->refs++;
@@ -80,7 +81,7 @@ static struct block *next_calm(struct block_store *s, uint32_t calm_max, uint32_
 static int checksum_block(struct block_store *s, const struct block_key *key)
 {
     int r = block_write_checksum(s, key, 0);
-    /* The block has changed meanwhile, or a reader will find its damage. */
+    /* These errors are harmless: the block has changed meanwhile, or a reader will find its damage. */
     return r == -CV_STALE_EPOCH || r == -CV_BUSY || r == -ENODATA || r == -CV_DATA_DAMAGED ? 0 : r;
 }
 
@@ -124,7 +125,8 @@ static int checksum_if_unloaded(struct block_store *s, uint64_t inode, uint32_t 
     return r;
 }
 
-/* Open blocks that were unloaded are found by their writing rows. They were not used lately, so they count as idle. */
+/* Checksum the blocks that were unloaded with open chunks. The index marks them as being written, which is how they are
+ * found. They were not used lately, so they count as idle. */
 static int checksum_unloaded(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
@@ -178,7 +180,7 @@ int block_store_maintain(struct block_store *s)
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->evict_lock);
-    r = block_sweep(s); /* sweep before evicting, or garbage would displace cached data */
+    r = block_sweep(s); /* free garbage before evicting, or it would displace cached data */
     if (r == 0)
         r = compact(s);
     pthread_mutex_unlock(&s->evict_lock);
@@ -194,6 +196,7 @@ int block_store_maintain(struct block_store *s)
     uint64_t freed, want = taken > high ? taken - low : 0;
     want = max(want, min(block_space_in_reserve(s, 0), (uint64_t)SHRINK_STEP));
     if (want && left < taken)
-        r = block_hand_evict(s, want, false, &freed); /* open files stay: their space would be free only later */
+        /* Spare the files that clients have open: their space would be free only later. */
+        r = block_hand_evict(s, want, false, &freed);
     return r == -CV_NO_SPACE ? 0 : r;
 }

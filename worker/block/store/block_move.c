@@ -93,7 +93,7 @@ int block_move_drop(struct block_store *s, uint64_t inode, uint32_t index, bool 
     pthread_mutex_unlock(&s->lock);
     if (r == 0 && maybe_mapped) /* the kernel must not see a hole in a mapped file, so the whole file is dropped */
         r = block_retire(s, f, b);
-    if (r == 0) /* a packed block needs no sync: its bytes stay until its row is gone on disk */
+    if (r == 0) /* a packed block needs no sync: its bytes stay until the deletion of its row is on disk */
         r = b->packed ? block_forget(s, b) : block_drop_all(s, b);
     block_give_back(s, b);
     return r < 0 ? r : block_move_set_role(s, inode, index, BLOCK_HOME);

@@ -10,7 +10,7 @@
 
 enum block_role {
     BLOCK_HOME = 0,     /* the normal state, which has no row */
-    BLOCK_ARRIVING = 1, /* the copy is valid only if the source is BLOCK_LEFT */
+    BLOCK_ARRIVING = 1, /* the copy is valid only if the source's role is BLOCK_LEFT */
     BLOCK_LEFT = 2,     /* the copy is invalid, but stays while clients may read it by descriptor */
 };
 
@@ -28,7 +28,8 @@ int block_move_find(struct block_store *s, uint64_t inode, uint32_t index, struc
 /* Set the copy's role, without a sync. BLOCK_LEFT makes local clients query the worker about the block again. */
 int block_move_set_role(struct block_store *s, uint64_t inode, uint32_t index, enum block_role role);
 
-/* block_move_list() lists the blocks that have a role, in pages like block_store_list(). */
+/* A block in the middle of a move. block_move_list() lists all blocks whose role is not BLOCK_HOME, in pages like
+ * block_store_list(). */
 struct block_moving {
     uint64_t inode;
     uint32_t index, since_s;

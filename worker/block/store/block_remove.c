@@ -7,7 +7,7 @@
 #include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_state.h"
 
-/* Call visit with each block of an inode, claimed. */
+/* Call visit() for each block of an inode, under the block's exclusive lock. */
 static int each_block(struct block_store *s, uint64_t inode, int (*visit)(struct block_store *, struct block *, void *),
                       void *arg)
 {
@@ -57,7 +57,8 @@ int block_store_drop_clean(struct block_store *s, uint64_t inode, uint32_t index
     return r;
 }
 
-/* Release the charge of a lost file, and clear its flag. */
+/* Prepare the removal of a file that is marked as lost: its space will be freed when it is unlinked, and the mark is
+ * cleared. */
 static int forget_lost(struct block_store *s, struct block_file *f)
 {
     char name[BLOCK_NAME_MAX];
@@ -78,14 +79,14 @@ static int forget_lost(struct block_store *s, struct block_file *f)
         if (b->inode != f->key || !b->lost)
             continue;
         b->lost = false;
-        b->refs++; /* take a reference, so that unholding frees the block */
+        b->refs++; /* take a reference and drop it, which frees the block if it is idle */
         block_unhold_locked(s, b);
     }
     pthread_mutex_unlock(&s->lock);
     return r;
 }
 
-/* Delete the pending rows of this inode. */
+/* Delete the index rows that record unfinished fills, punches and truncations of this inode. */
 static int forget_pending(struct block_store *s, uint64_t inode)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_PENDING, inode), key;
@@ -116,7 +117,7 @@ int block_store_remove(struct block_store *s, uint64_t inode, enum block_remove_
     if (r == 0 && what == BLOCK_REMOVE_CLEAN)
         return each_block(s, inode, remove_clean, NULL);
     if (r == 0)
-        r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f); /* the file counts the condemned bytes */
+        r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f); /* f sums up the bytes that its unlink frees */
     if (r < 0)
         return r;
     r = what == BLOCK_REMOVE_DELETED && f->exists ? block_drop_deleted(s, f) : -EAGAIN;
@@ -162,7 +163,7 @@ int block_store_truncate(struct block_store *s, uint64_t inode, uint64_t size, u
     return lost && size == 0 ? block_store_remove(s, inode, BLOCK_REMOVE_ALL) : r;
 }
 
-/* Claim the block if it still has this version and epoch, and no fill or write is under way. */
+/* Take the block's exclusive lock if it still has this version and epoch, and no fill or write is under way. */
 static int take_if_unchanged(struct block_store *s, const struct block_key *key, uint64_t epoch, struct block **ret)
 {
     struct block *b;

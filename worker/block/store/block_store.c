@@ -98,7 +98,7 @@ static void set_defaults(struct block_store_options *o)
 static int make_tables(struct block_store *s)
 {
     uint64_t most = max(s->options.memory_bytes / (sizeof(struct block) + sizeof(struct block_file) / 2 + 16), 64ull);
-    uint32_t buckets = 1024; /* fewer entries would remember too few evicted blocks */
+    uint32_t buckets = 1024; /* the table of evicted blocks has as many entries, and fewer would be too few */
     while (buckets < most && buckets < 1u << 30)
         buckets *= 2;
     s->blocks = block_io_alloc(buckets * sizeof(*s->blocks));
@@ -107,7 +107,7 @@ static int make_tables(struct block_store *s)
     s->block_mask = buckets - 1;
     s->file_mask = buckets / 2 - 1;
     pool_init(&s->block_pool, sizeof(struct block), 64 << 10, most);
-    /* At most one file for each block, plus those being appended to. */
+    /* The pool of files needs no limit: there is at most one file for each block, plus those being appended to. */
     pool_init(&s->file_pool, sizeof(struct block_file), 64 << 10, 0);
     s->samples.taken = s->options.curve ? malloc(bound(block_samples) * sizeof(*s->samples.taken)) : NULL;
     return s->blocks && s->files && s->ghosts ? 0 : -ENOMEM;
@@ -164,7 +164,8 @@ static int load_rows(struct block_store *s)
     return r == -ENOENT ? -CV_BAD_CHECKSUM : r;
 }
 
-/* Clean up one link in DIR/written. A power cut took the first rows of this file, if it still has its creating row. */
+/* Remove a hard link in DIR/written if its file still has a `creating` row. That means that a power cut has lost the
+ * file's first rows. */
 static int recover_written_name(void *arg, uint64_t inode, uint64_t id, const char *name)
 {
     struct block_store *s = arg;
@@ -182,7 +183,8 @@ static bool has_second_name(const struct block_store *s, uint64_t id)
     return fstatat(s->dir.fd, name, &st, 0) == 0 && st.st_nlink > 1;
 }
 
-/* Unlink the files that have a creating row: nothing else in the index refers to them. */
+/* Unlink the files whose creation or deletion a crash has interrupted. They still have a `creating` row, and nothing
+ * else in the index refers to them. */
 static int recover_names(struct block_store *s)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_CREATING), key;
@@ -213,7 +215,8 @@ static int recover_names(struct block_store *s)
     return r;
 }
 
-/* Charge the unlinked files that clients may still have open. After a reboot there are none. */
+/* Count the space of unlinked files that clients may still have open. After a reboot no client has any, so their space
+ * is freed. */
 static int recover_left(struct block_store *s)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_LEFT), key;
@@ -419,7 +422,7 @@ struct block_store *block_store_free(struct block_store *s)
     return NULL;
 }
 
-/* ---- questions ---- */
+/* ---- status ---- */
 
 uint64_t block_store_boot(const struct block_store *s)
 {
@@ -443,7 +446,8 @@ void block_store_status(struct block_store *s, struct block_store_status *ret)
     ret->used_bytes = s->used;
     ret->reserved_bytes = s->reserved;
     ret->left_bytes = (uint64_t)max(s->left, (int64_t)0);
-    if (block_loop_is_on(&s->loop)) /* in a loop (block_evict.h), blocks that are not in memory stay too */
+    /* While programs loop over more data than fits (block_evict.h), eviction also spares unloaded blocks. */
+    if (block_loop_is_on(&s->loop))
         ret->warm_bytes = s->used - min(s->used, ret->usable_bytes / 100 * BLOCK_LOOP_COLD_PERCENT);
     ret->resident_blocks = s->block_count;
     ret->resident_files = s->file_count;

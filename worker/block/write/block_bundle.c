@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Bundles: small files that were written in one piece, up to a thousand in one file of the disk. Such a file costs one row and no
- * inode, has its CRCs at once, and shares its sync with its neighbours.
+ * Stores small files that arrive in a single write together in bundles, up to a thousand in one file of the disk. Such
+ * a small file costs one row and no inode, has its CRCs at once, and shares its sync with its neighbours.
  *
- * Each entry has whole pages, so a torn write cannot hurt another one, and its space comes back by punching (block_sweep.c): the only
- * copy is never compacted. An entry never changes: the next write moves it to a backing file (block_unpack.c). The table at the start
- * of a bundle is read only to heal the index.
+ * Each entry has whole pages, so a torn write cannot hurt another one, and its space comes back by punching
+ * (block_sweep.c): the only copy is never compacted. An entry never changes: the next write moves it to a backing file
+ * (block_unpack.c). The table at the start of a bundle is read only to heal the index.
  *
- * After its upload, an entry moves to a segment. If a power cut keeps its row and loses its pages, it gives -CV_DATA_DAMAGED. If a crash keeps
- * only its pages, they stay uncounted until the bundle is deleted.
+ * After its upload, an entry moves to a segment. If a power cut keeps its row and loses its pages, it gives
+ * -CV_DATA_DAMAGED. If a crash keeps only its pages, they stay uncounted until the bundle is deleted.
  */
 #include "worker/block/write/block_bundle.h"
 
@@ -23,7 +23,7 @@
 #include "worker/block/write/block_change.h"
 #include "worker/block/write/block_unpack.h"
 
-/* Create a new bundle. *ret is held and in use. */
+/* Create a new bundle. The caller gets a reference to *ret, and counts as a user of its descriptor. */
 static int begin_bundle(struct block_store *s, struct block_file **ret)
 {
     uint64_t id;
@@ -84,7 +84,7 @@ static int want_bundle(struct block_store *s)
 /* One file on its way into a bundle. */
 struct entry {
     struct block_whole *whole;
-    struct block *old; /* the present block, claimed; NULL: not claimed yet */
+    struct block *old; /* the present block, exclusively locked; NULL: not locked yet */
     uint32_t reserved;
     uint64_t checksum_seq;
     struct block block; /* the block's future state; this thread counts as a writer of its file */
@@ -150,14 +150,16 @@ static void install(struct block_store *s, const struct entry *e)
     s->stats.written_bytes += b->length;
 }
 
-/* Returns whether the block is absent, or has only older packed content, which the grant truncates away. Lock held. */
+/* Returns whether a new bundle entry may replace the block: it is absent, or has only older packed content, which the
+ * grant truncates away. Lock held. */
 static bool may_replace(const struct block *b, const struct block_grant *g)
 {
     bool older = b->epoch < g->epoch && b->version < g->key.version;
     return !b->lost && !b->filling && (!b->exists || (older && (b->packed || !b->file)));
 }
 
-/* Claim the entry's block. This never waits, since the thread has claimed other blocks. */
+/* Take the exclusive lock of the entry's block, or fail with -EAGAIN. Waiting could deadlock, since this thread has
+ * locked other blocks. */
 static int claim(struct block_store *s, struct entry *e)
 {
     const struct block_grant *g = &e->whole->grant;
@@ -177,7 +179,7 @@ static int claim(struct block_store *s, struct entry *e)
     return e->old ? 0 : -EAGAIN;
 }
 
-/* Claim, reserve and write an entry. commit_entries() writes its rows. */
+/* Lock the entry's block, reserve its space and write its data. commit_entries() writes its rows. */
 static int begin_entry(struct block_store *s, struct entry *e)
 {
     const struct block_whole *w = e->whole;
@@ -207,7 +209,8 @@ static int begin_entry(struct block_store *s, struct entry *e)
     return r < 0 ? r : block_store_next_checksum_seq(s, e->block.file, &e->checksum_seq);
 }
 
-/* Consecutive entries of one bundle and attachment share one update of the sum rows. */
+/* Write the index rows of all entries in one batch. Consecutive entries of one bundle and attachment share one update
+ * of the space counters. */
 static int commit_entries(struct block_store *s, const struct entry *entries, unsigned count)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -231,7 +234,8 @@ static int commit_entries(struct block_store *s, const struct entry *entries, un
         bytes = 0;
     }
     pthread_mutex_unlock(&s->lock);
-    return block_store_commit(s, batch, replaces); /* an older epoch must not come back */
+    /* Sync a replacement, or a power cut could bring the older epoch back. */
+    return block_store_commit(s, batch, replaces);
 }
 
 static void end_entry(struct block_store *s, const struct entry *e, int r)
@@ -240,7 +244,7 @@ static void end_entry(struct block_store *s, const struct entry *e, int r)
     if (r == 0) {
         install(s, e);
         block_space_take(s, e->reserved, BLOCK_SPACE_WRITTEN);
-        r = s->failed ? -CV_STOPPING : 0; /* a failed store may have listed its losses already */
+        r = s->failed ? -CV_STOPPING : 0; /* do not acknowledge: a failed store may have listed its losses already */
     } else {
         block_space_unreserve(s, e->reserved, BLOCK_SPACE_WRITTEN);
     }
@@ -288,7 +292,7 @@ int block_bundle_sync(struct block_store *s, uint64_t inode)
 
 /* ---- clean ---- */
 
-/* Drop the entry. Only the block's row stays, with the epoch. Claimed. */
+/* Remove an uploaded block from its bundle. Only the block's row stays, to keep the epoch. The caller has claimed b. */
 static int drop_as_clean(struct block_store *s, struct block *b)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -306,7 +310,8 @@ static int drop_as_clean(struct block_store *s, struct block *b)
     return block_store_commit(s, batch, false);
 }
 
-/* Eviction knows no bundles, so the content moves to a segment. If that fails, the next reader fetches it. */
+/* Eviction cannot free bundles, so the uploaded content moves to a segment. If that fails, the next reader fetches
+ * it. */
 int block_bundle_clean(struct block_store *s, struct block *b)
 {
     const struct block_key key = {.inode = b->inode, .version = b->version};

@@ -13,7 +13,7 @@
 #include "worker/block/state/block_trust.h"
 #include "worker/block/write/block_gaps.h"
 
-#define FILL_WAIT_NS (500 * NS_PER_MS) /* a slow store must not hold a disk's thread */
+#define FILL_WAIT_NS (500 * NS_PER_MS) /* a slow under file system must not block a disk's thread for longer */
 
 struct block_change block_change_none(const struct block *b)
 {
@@ -88,7 +88,7 @@ int block_change_claim(struct block_store *s, struct block *b, uint32_t offset, 
                   !(b->filling & (block_chunks_of(offset, end) | block_change_growing_past(b, end)));
         if (is_free || clock_ns() >= until_ns)
             break;
-        block_unclaim(s, b); /* the fill needs the claim in order to end */
+        block_unclaim(s, b); /* the fill needs the block's lock in order to end */
         thread_cond_wait(&s->changed, &s->lock, until_ns);
     }
     pthread_mutex_unlock(&s->lock);
@@ -108,7 +108,7 @@ static uint64_t open_charge(const struct block *b, uint64_t chunks, uint32_t all
     return bytes;
 }
 
-/* Returns how the block's charge changes. Lock held. */
+/* Returns by how many bytes the block's accounted space changes. Lock held. */
 static int64_t charge_delta(const struct block *b, const struct block_change *x)
 {
     uint64_t after = (b->open | x->opened) & ~x->gone;
@@ -155,8 +155,8 @@ static void put_rows(struct block_store *s, struct block_batch *batch, const str
     block_add_charge(s, batch, x->attachment, delta);
 }
 
-/* Returns the block's torn ranges after the change. block_size_check() does not wait for the claim, so it may have torn
- * more since the change was planned. Lock held. */
+/* Returns the block's lost (torn) ranges after the change. block_size_check() does not take the block's exclusive lock,
+ * so it may have added ranges since the change was planned. Lock held. */
 static struct block_stretches torn_after(const struct block *b, const struct block_change *x)
 {
     struct block_stretches torn = x->torn;
@@ -259,7 +259,7 @@ static int write_replaced(struct block_store *s, struct block *b, const struct b
     block_batch_clear(batch);
     for (uint64_t left = x->replaced; r == 0 && left; left &= left - 1) {
         const uint32_t chunk = (uint32_t)__builtin_ctzll(left), from = chunk * BLOCK_CHUNK_BYTES;
-        /* A later fill counts on zeros after the base. */
+        /* In an absent chunk, write only up to base_length: a later fill relies on zeros after that. */
         const uint32_t to = min(from + BLOCK_CHUNK_BYTES, absent >> chunk & 1 ? x->base_length : x->length);
         if (from < min(to, x->data_end)) {
             assert(from >= x->data_offset);
@@ -282,7 +282,8 @@ int block_change(struct block_store *s, struct block *b, struct block_change *x)
         return r;
     int64_t delta = x->delta;
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
-    /* Allocate this first. If a truncation stayed pending, the next start would repeat it, and destroy later writes. */
+    /* Allocate the batch that ends the truncation before anything changes. If the truncation stayed pending in the
+     * index, the next start would repeat it, and destroy later writes. */
     struct block_batch *settled cleanup(block_batch_free_p) = batch && x->truncating ? block_batch_new() : NULL;
     r = !batch || (x->truncating && !settled) ? -ENOMEM : 0;
     if (r == 0 && x->replaced)
@@ -293,7 +294,8 @@ int block_change(struct block_store *s, struct block *b, struct block_change *x)
     }
     bool first = !b->watched && (x->watch || x->opened), moved = memcmp(&x->filled, &b->filled, sizeof(x->filled)) != 0;
     x->watch = first || moved;
-    x->sync |= first || (moved && !x->row); /* a grown `filled` needs a sync; a shrunk one may reach the disk later */
+    /* New ranges in `filled` must be synced; removed ones may reach the disk later. */
+    x->sync |= first || (moved && !x->row);
     pthread_mutex_lock(&s->lock);
     put_rows(s, batch, b, x, delta);
     pthread_mutex_unlock(&s->lock);

@@ -3,9 +3,9 @@
  * Changes a claimed block that is being written: opens and removes chunks, moves lengths and versions. First space is
  * reserved, then the rows are written in one batch, then memory and the disk follow.
  *
- * Open chunks are charged up to `allocated`, so a growing file costs one row each time it doubles, and after a crash its
- * length is found in the file. A chunk that is shorter than 1 MiB because the block ends in it is opened before the
- * block grows past it: a checksummed chunk always covers all of the block's bytes in it.
+ * The space of open chunks is accounted up to `allocated`, so a growing file costs one row each time it doubles, and
+ * after a crash its length is found in the file. A chunk that is shorter than 1 MiB because the block ends in it is
+ * opened before the block grows past it: a checksummed chunk always covers all of the block's bytes in it.
  */
 #pragma once
 
@@ -22,12 +22,12 @@ struct block_change {
     bool truncating; /* the bytes from `length` on become zeros: nobody else writes to the file */
     bool row;        /* the block's own row changes */
     bool all_clean;  /* all present content becomes the base */
-    bool watch;      /* the block is going to be written, so it gets a writing row */
-    bool retorn;     /* the change alters `torn`; the block has no writer */
+    bool watch;      /* the block is going to be written, so the index must mark it (BLOCK_ROW_WRITING) */
+    bool retorn;     /* the change alters the lost ranges (`torn`); the block has no writer */
     bool sync;
     bool no_past;            /* these are the first rows of an empty block: the caller syncs them if it has to */
     struct block_file *file; /* NULL: unchanged; else a claimed file, whose row is written too */
-    int64_t delta;           /* the change of the block's charge, once it is reserved */
+    int64_t delta;           /* how much the block's accounted space changes; valid once `reserved` is set */
     bool reserved;
     /* Opened chunks whose content is absent or damaged. They get their bytes of this write before a reader can see them. */
     uint64_t replaced;
@@ -38,22 +38,23 @@ struct block_change {
 /* Returns a change that keeps the block as it is. Lock held. */
 struct block_change block_change_none(const struct block *b);
 
-/* Returns how far open chunks are charged when the block reaches end. That is whole chunks, except in a small file,
- * whose charge doubles. */
+/* Returns up to which offset the space of open chunks is accounted when the block reaches `end`. That is whole chunks,
+ * except in a small file, whose space doubles from 64 KiB on. */
 uint32_t block_change_allocated(const struct block *b, uint32_t end);
 
-/* Raise x->allocated, so that all open chunks are charged when the block has this length. Lock held. */
+/* Raise x->allocated, so that space is accounted for all open chunks when the block has this length. Lock held. */
 void block_change_cover(const struct block *b, uint32_t length, struct block_change *x);
 
-/* Check that the chunks of [offset, end) are present and intact outside that range. Lock held. Errors: -ENODATA content
- * of the base has to be fetched; -CV_DATA_DAMAGED. */
+/* Check that a write of [offset, end) can keep the other bytes of the chunks that it touches: they must be present and
+ * intact. Lock held. Errors: -ENODATA they must be fetched first; -CV_DATA_DAMAGED. */
 int block_change_keeps_rest(const struct block *b, uint32_t offset, uint32_t end);
 
-/* Chunks that keep some of their bytes and lose their CRCs when [offset, end) is replaced. Claimed, lock held. */
+/* Chunks that keep some of their bytes and lose their CRCs when [offset, end) is replaced. The caller has claimed b.
+ * Lock held. */
 uint64_t block_change_partly(const struct block *b, uint32_t offset, uint32_t end);
 
-/* Claim the block when no fill is in the way of a change of [offset, end). Lock not held, BLOCKING.
- * Errors: -CV_BUSY the fill takes longer; the block is claimed all the same. */
+/* Take the block's exclusive lock (claim), and wait up to half a second for fills that overlap a change of [offset,
+ * end). Lock not held, BLOCKING. Errors: -CV_BUSY a fill takes longer; the block is claimed all the same. */
 int block_change_claim(struct block_store *s, struct block *b, uint32_t offset, uint32_t end);
 
 /* Returns the block's last chunk if the block grows past its partial end. No fill may own that chunk meanwhile. */

@@ -1,17 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How much of a written block is on disk. The row of a dirty block has a length up to which everything is on disk. That
- * length is taken when no write is under way, and written to the row when an fdatasync that began later has ended. What
- * was acknowledged beyond it is in the page cache. When the process is killed nothing is lost, and the file says
- * how long the block is. A power cut leaves some pages, or holes that read as zeros. So the start after it truncates
- * the block where the row ends. The master knows how long the block was; when somebody comes with that length, the
- * difference becomes a *torn* stretch, which gives an error. Never zeros.
+ * Records how much of each written block is on disk, and recovers written blocks after a crash. The row of a dirty
+ * block has a length up to which everything is on disk. That length is taken when no write is under way, and written to
+ * the row when an fdatasync that began later has ended. What was acknowledged beyond it is in the page cache. When the
+ * process is killed nothing is lost, and the file says how long the block is. A power cut leaves some pages, or holes
+ * that read as zeros. So the next start truncates the block to the row's length. The master knows how long the block
+ * was. When a request brings that length, the difference is marked as lost (*torn*). Reading it gives an error, never
+ * zeros.
  *
- * A torn stretch can be truncated away, or rewritten from its start or up to its end. A write into its middle is refused. A failed sync tears
- * the unsynced bytes at once, and the next start acts as after a power cut. So does a start after ext4 or XFS was mounted again. Of the gaps
- * below the synced length (block_gaps.h), the store tracks whole missing chunks, and the four newest within chunks. In other gaps and in
- * overwritten bytes, a page may be as it was at the last fsync. If a worker has died and the power fails before it restarts, the writes of its
- * last second count as lost, even if the kernel had written them.
+ * A torn range can be truncated away, or rewritten from its start or up to its end. A write into its middle is refused.
+ * A failed sync marks the unsynced bytes as torn at once, and the next start acts as after a power cut. So does a start
+ * after ext4 or XFS was mounted again. Of the gaps below the synced length (block_gaps.h), the store tracks whole
+ * missing chunks, and the four newest within chunks. In other gaps and in overwritten bytes, a page may be as it was at
+ * the last fsync. If a worker has died and the power fails before it restarts, the writes of its last second count as
+ * lost, even if the kernel had written them.
  */
 #include "worker/block/write/block_durable.h"
 
@@ -39,7 +41,7 @@ struct savings {
     size_t count, capacity;
 };
 
-/* Hold the blocks of f that are to be saved. Lock held. */
+/* List the blocks of f whose index rows are out of date, and take a reference to each. Lock held. */
 static int find_unsaved(struct block_file *f, struct savings *list)
 {
     list_for_each (e, &f->blocks) {
@@ -153,7 +155,7 @@ int block_durable_save(struct block_store *s, struct block_file *f, bool patient
 
 /* ---- at start ---- */
 
-/* Mark the `filled` ranges as torn: they may have been written, and may now be holes. */
+/* After a power cut, mark the holes that were being written (`filled`) as lost: they may be holes again. */
 static int tear(struct block_store *s, const struct block_row_key *at, struct block_row_block *row,
                 const struct block_stretches *filled)
 {
@@ -176,7 +178,7 @@ static int tear(struct block_store *s, const struct block_row_key *at, struct bl
     return block_store_commit(s, batch, false); /* the end of the recovery syncs the index */
 }
 
-/* Where the file's next block after index begins. UINT64_MAX: it has none. */
+/* Find the offset at which the file's next block after `index` begins. UINT64_MAX: there is none. */
 static int find_next_block(struct block_store *s, const struct block_file *f, uint32_t index, uint64_t *ret)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, f->key);
@@ -195,8 +197,8 @@ static int find_next_block(struct block_store *s, const struct block_file *f, ui
     return r;
 }
 
-/* Truncate a block that was being written in another boot to its row's length. The blocks after it may have lost their
- * rows and kept their bytes. */
+/* After a power cut, cut a block that was being written back to its synced length. This clears the file up to the next
+ * block that has a row, because the blocks between may have lost their rows and kept their bytes. */
 static int truncate_to_durable(struct block_store *s, uint64_t inode, uint32_t index,
                                const struct block_row_writing *writing)
 {
@@ -258,8 +260,9 @@ int block_durable_recover(struct block_store *s)
     return r == 0 && s->interrupted_count ? block_store_sync_index(s) : r;
 }
 
-/* Loading the block takes its length from the file. */
-static int load(struct block_store *s, uint64_t inode, uint32_t index, const struct block_row_writing *writing)
+/* Load a block that the killed process was writing, and queue it for a sync if needed. Loading takes the block's length
+ * from the file's size. */
+static int resume_block(struct block_store *s, uint64_t inode, uint32_t index, const struct block_row_writing *writing)
 {
     struct block *b;
     int r = block_hold(s, inode, index, &b);
@@ -281,5 +284,5 @@ static int load(struct block_store *s, uint64_t inode, uint32_t index, const str
 
 int block_durable_resume(struct block_store *s, struct block_cursor *at)
 {
-    return block_durable_each_writing(s, true, at, load);
+    return block_durable_each_writing(s, true, at, resume_block);
 }

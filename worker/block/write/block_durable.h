@@ -5,7 +5,7 @@
 #include "worker/block/state/block_state.h"
 
 /* fdatasync the file, and record the synced length of its written blocks. *ret_all false: blocks that are being changed
- * were skipped. With patient it waits for them instead. In use, lock not held, BLOCKING. */
+ * were skipped. With patient it waits for them instead. Call block_file_use() first. Lock not held, BLOCKING. */
 int block_durable_save(struct block_store *s, struct block_file *f, bool patient, bool *ret_all);
 
 /* At start, call the first before block_drop_recover() and the second after it. After a reboot, blocks are truncated to
@@ -14,7 +14,8 @@ int block_durable_save(struct block_store *s, struct block_file *f, bool patient
 int block_durable_recover(struct block_store *s);
 int block_durable_resume(struct block_store *s, struct block_cursor *at);
 
-/* Visit the blocks that have a writing row of this boot, or of another, from *at on. An error ends that, with *at on its block. */
+/* Call visit() for each block, from *at on, that the index marks as being written in this boot (same_boot) or in
+ * another. An error ends the scan, with *at on the block that failed. */
 typedef int block_writing_visit(struct block_store *s, uint64_t inode, uint32_t index,
                                 const struct block_row_writing *row);
 int block_durable_each_writing(struct block_store *s, bool same_boot, struct block_cursor *at,

@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes streams back to the disk in small steps. A stream is a file that is written in long sequential runs.
+ * Paces the writeback of streams to the disk, so that they do not delay small syncs. A stream is a file with long
+ * sequential writes.
  *
  * A writer that never syncs still waits for small syncs outside delegated directories: the journal's, for grants and
- * the commit. These must not queue behind its data. So one thread hands the disk STEP_BYTES at a time and waits for
- * each step, and the sync of each second leaves a stream to that thread while the disk is behind.
+ * the commit. These must not queue behind its data. So one thread gives the disk STEP_BYTES at a time and waits for
+ * each step. The periodic sync leaves a stream to that thread while the disk is behind.
  *
- * Even so, a small sync takes tenths of a second on a disk that is busy to its limit. So a stream begins to flow only when its writer
- * pauses, after BURST_SYNCS, or beyond BURST_BYTES. If a stream got an fsync lately, it begins at once: its own fsync will then find little left to wait for.
- *
- * With today's constants, a stream begins to flow when its writer pauses for a second, and after 5 s at the latest. It
- * begins at once if a stream got an fsync in the last 30 s. While the disk is 32 MiB or more behind, the sync mark
- * leaves the file out, for 30 s at most.
+ * Even so, a small sync takes tenths of a second on a disk that is busy to its limit. So a stream's writeback begins
+ * only when its writer pauses for a second, after BURST_SYNCS seconds, or beyond BURST_BYTES. It begins at once if a
+ * stream got an fsync in the last 30 s: its own fsync will then find little left to wait for. While the disk is 32 MiB
+ * or more behind, the periodic sync skips the file, for 30 s at most.
  */
 #include "worker/block/write/block_flow.h"
 
@@ -38,7 +37,7 @@ static void enqueue(struct block_store *s, struct block_file *f)
 void block_flow_note(struct block_store *s, struct block_file *f, uint64_t from, uint32_t n)
 {
     bool goes_on =
-        from + STREAM_BYTES >= f->flow_from && from <= f->flow_to + STREAM_BYTES; /* pieces come in any order */
+        from + STREAM_BYTES >= f->flow_from && from <= f->flow_to + STREAM_BYTES; /* writes may arrive out of order */
     f->flow_from = goes_on ? min(f->flow_from, from) : from;
     f->flow_to = goes_on ? max(f->flow_to, from + n) : from + n;
     f->flow_bytes = goes_on ? min(f->flow_bytes + n, f->flow_to - f->flow_from) : n;

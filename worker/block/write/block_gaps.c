@@ -42,7 +42,8 @@ bool block_gaps_note(struct block *b, uint32_t from, uint32_t to)
     return true;
 }
 
-/* Records each gap up to its end or its chunk's, so that a stream does not need a row for each write. */
+/* Each gap is recorded up to its end or the end of its chunk, so that sequential writes do not each need an index
+ * write. */
 bool block_gaps_fill(const struct block *b, uint32_t from, uint32_t to, struct block_stretches *filled)
 {
     bool fits = true, none = !block_stretches_any(&b->filled);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A gap is a range below the block's synced length that was never written. If a write into a gap is lost, it looks like
- * a hole. So the writing row records the range before the write. Lock held.
+ * Tracks a block's gaps: ranges below its synced length that were never written. If a power cut loses a write into a
+ * gap, the loss looks like a hole. So the index records the range before the write (BLOCK_ROW_WRITING). All functions
+ * need the store's lock.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Changes a block from clean to written and back: the first contact under an epoch, giving open chunks their CRCs, and
- * the committed record that the under file system has all of it.
+ * Changes a block from clean to written and back. It applies the first request under a new write epoch (the "first
+ * contact"), gives open chunks their CRCs, and marks the block as clean after its upload is committed.
  */
 #include "base/log.h"
 #include "wire/data_flags.h"
@@ -17,7 +17,7 @@
 #include "worker/block/write/block_change.h"
 #include "worker/block/write/block_unpack.h"
 
-/* ---- first contact ---- */
+/* ---- beginning a new write epoch ---- */
 
 /* Returns 1 if writing has already begun under this grant. */
 static int check_grant(const struct block *b, const struct block_grant *g)
@@ -30,8 +30,8 @@ static int check_grant(const struct block *b, const struct block_grant *g)
         return -CV_STALE_EPOCH; /* this version is uploaded, so it must not change any more */
     if (b->exists && g->epoch == b->epoch && g->key.version == b->version && g->place.length <= b->length)
         return 1;
-    /* The block was truncated in a part of the log that a recovery has discarded, so the master does not know. The rest
-     * is lost, not zeros. */
+    /* The master expects a longer block, because a recovery has discarded the part of the log that truncated it. The
+     * missing bytes are lost, and must not read as zeros. */
     if (b->exists && block_dirty(b) && g->epoch / INCARNATION_STEP > b->epoch / INCARNATION_STEP &&
         g->place.length > b->length)
         return -CV_DATA_DAMAGED;
@@ -50,14 +50,14 @@ static int drop_other(struct block_store *s, struct block *b, const struct block
     return used ? -CV_BUSY : block_drop_for_writer(s, b);
 }
 
-/* The block gives up the open chunks and the allocated space that lie after length. */
+/* Add to the change that the block drops its chunks and its allocated space beyond `length`. */
 static void end_allocation_at(const struct block *b, uint32_t length, struct block_change *x)
 {
     x->gone = b->present & ~bits_run(0, block_chunk_count(length));
     x->allocated = (length + BLOCK_PAGE - 1) / BLOCK_PAGE * BLOCK_PAGE;
 }
 
-/* Plan the change that the first contact under a new epoch makes. Lock held. */
+/* Plan how the block changes at the first request under a new write epoch. Lock held. */
 static struct block_change plan_begin(const struct block *b, const struct block_grant *g)
 {
     struct block_change x = block_change_none(b);
@@ -77,7 +77,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         }
         return x;
     }
-    /* The block is clean, even if no notice of the upload came. */
+    /* The old content is clean. If the grant's base is our version, it was uploaded, even if no notice of that came. */
     if (!block_dirty(b) || g->base_version == b->version) {
         x.base_version = b->version;
         x.base_length = b->length;
@@ -108,7 +108,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
             b->allocated > length) /* more may be lost, and a restart would count all allocated bytes as written */
             end_allocation_at(b, length, &x);
     }
-    if (x.opened & b->damaged) { /* without its CRC, a damaged tail would pass for good */
+    if (x.opened & b->damaged) { /* opening removes the CRC of a damaged last chunk, so mark its bytes as lost */
         uint32_t end = min(length, b->length), start = end / BLOCK_CHUNK_BYTES * BLOCK_CHUNK_BYTES;
         block_stretches_force(&x.torn, start, end);
         block_stretches_force(&x.mended, start, end);
@@ -117,8 +117,9 @@ static struct block_change plan_begin(const struct block *b, const struct block_
     return x;
 }
 
-/* Returns whether the block before b has its writing row, and nobody is about to delete that. After a power cut the
- * next start then finds that row, and truncates what follows without rows. */
+/* Returns whether the index marks the block before b as being written, and nobody is about to delete that mark. Then
+ * b's rows need no sync: after a power cut, the start finds that mark, and clears the following bytes that have no
+ * rows. */
 static bool follows_watched(struct block_store *s, const struct block *b)
 {
     pthread_mutex_lock(&s->lock);
@@ -128,8 +129,8 @@ static bool follows_watched(struct block_store *s, const struct block *b)
     return follows;
 }
 
-/* After a kill, a block is as long as its row says, or as far as its open chunks reach. So a truncation that ends in a
- * hole has to save its length. */
+/* If a truncation makes the block end in a hole, sync the file, so that the change can record the new length. After a
+ * kill, a block is only as long as its row says, or as far as its open chunks reach. */
 static int save_hole_at_end(struct block_store *s, const struct block *b, struct block_change *x)
 {
     if (!x->truncating || x->length <= x->durable)
@@ -143,8 +144,8 @@ static int save_hole_at_end(struct block_store *s, const struct block *b, struct
     return block_file_sync(s, x->file);
 }
 
-/* Apply the first contact to a block in a backing file. An empty block has no past to protect. Its rows need no sync if
- * the next start finds its bytes without them. */
+/* Apply the start of a new write epoch to a block in a backing file. An empty block has no older content to protect. So
+ * its rows need no sync, if a start after a power cut can find and remove its bytes without them. */
 static int begin_in_file(struct block_store *s, struct block *b, struct block_change *x)
 {
     struct block_file *f = x->file;
@@ -163,7 +164,9 @@ static int begin_in_file(struct block_store *s, struct block *b, struct block_ch
         pthread_cond_wait(&s->changed, &s->lock);
     pthread_mutex_unlock(&s->lock);
     r = block_change(s, b, x);
-    /* Checked after our rows are written: if the writing row before them is deleted later, a power cut cannot keep only that deletion. */
+    /* Sync the rows of an empty block, unless its file is new or the previous block is marked as being written. Check
+     * that only now: the index is written in order, so a power cut cannot keep a later deletion of that mark and lose
+     * our rows. */
     if (r == 0 && x->no_past && !new_file && !follows_watched(s, b))
         r = block_store_sync_index(s);
     return r < 0 ? r : block_file_link_written(s, f);
@@ -194,7 +197,8 @@ static int renew_bundled(struct block_store *s, struct block *b, const struct bl
     return 0;
 }
 
-/* Verify the chunk in which the block is truncated, or from which it grows. If it is damaged, plan_begin() tears it. */
+/* Verify the chunk in which the block is truncated, or from which it grows. If it is damaged, plan_begin() marks its
+ * bytes as lost. */
 static int check_tail(struct block_store *s, struct block *b, uint32_t length)
 {
     pthread_mutex_lock(&s->lock);
@@ -279,9 +283,9 @@ int block_write_truncate(struct block_store *s, uint64_t inode, uint32_t index, 
                                   .base_version = b->base_version};
     pthread_mutex_unlock(&s->lock);
     r = truncates ? begin(s, b, &g) : 0;
-    r = r == -EAGAIN ? -CV_BUSY : r; /* the block is busy until the sync mark advances */
+    r = r == -EAGAIN ? -CV_BUSY : r; /* the block is busy until the next periodic sync */
     block_give_back(s, b);
-    /* Nobody reads the bytes beyond the end; the next writer truncates them. */
+    /* A failed truncation is harmless: nobody reads the bytes beyond the end, and the next writer truncates them. */
     return r == -CV_NO_SPACE || r == -CV_DATA_DAMAGED ? 0 : r;
 }
 
@@ -325,7 +329,8 @@ static int checksum_chunk(struct block_store *s, struct block *b, uint32_t chunk
     return 0;
 }
 
-/* Checksum the open chunks, and drop those beyond the end of the block. Claimed, in use, no writers. */
+/* Checksum the open chunks, and drop those beyond the end of the block. The caller has claimed the block and opened its
+ * file, and the block has no writers. */
 static int checksum_chunks(struct block_store *s, struct block *b)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -374,7 +379,7 @@ static int checksum_chunks(struct block_store *s, struct block *b)
     b->filled = (struct block_stretches){0};
     b->unsaved = b->watched = false;
     block_await_round(s, b);
-    if (delta > 0) /* earlier versions charged too little for a chunk that grew by fallocate(2) */
+    if (delta > 0) /* earlier releases accounted too little space for a chunk that grew by fallocate(2) */
         block_space_owe(s, (uint64_t)delta);
     else
         block_space_free(s, (uint64_t)-delta);
@@ -382,8 +387,8 @@ static int checksum_chunks(struct block_store *s, struct block *b)
     return 0;
 }
 
-/* Claim the block of this version, and wait for its writers to end. An epoch under which nobody wrote may not have
- * reached us. Errors: -CV_STALE_EPOCH, -ENODATA. */
+/* Take the exclusive lock of the block of this version, and wait for its writers to end. The block may have a lower
+ * epoch, because the worker never sees an epoch under which nobody wrote. Errors: -CV_STALE_EPOCH, -ENODATA. */
 static int take_written(struct block_store *s, const struct block_key *key, uint64_t epoch, struct block **ret)
 {
     struct block *b;
@@ -433,7 +438,7 @@ int block_write_checksum(struct block_store *s, const struct block_key *key, uin
 
 /* ---- clean ---- */
 
-/* Remove f's second name if f has no written data any more. */
+/* Remove f's hard link in DIR/written if f has no written data any more. */
 static int unlink_written(struct block_store *s, struct block_file *f)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, f->key), key;
@@ -477,7 +482,7 @@ static int make_clean(struct block_store *s, const struct block_key *key, uint64
         x.base_length = b->length;
         x.row = x.all_clean = true;
         if (block_stretches_any(&b->torn))
-            r = -CV_DATA_DAMAGED; /* a torn block cannot have been uploaded whole */
+            r = -CV_DATA_DAMAGED; /* a block with lost bytes cannot have been uploaded whole */
         else if (b->filling)
             r = -CV_BUSY; /* a fill of base content has to end first */
         f = b->file;
@@ -503,7 +508,8 @@ static int make_clean(struct block_store *s, const struct block_key *key, uint64
     return r;
 }
 
-/* A bundled block moves to a segment without the claim. A second caller waits until it has arrived. */
+/* A bundled block moves to a segment without its exclusive lock, so `cleaning` makes a second caller wait until the
+ * move has ended. */
 int block_write_clean(struct block_store *s, const struct block_key *key, uint64_t epoch)
 {
     struct block *b;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Allocates space within a written block, gives it back, and finds holes.
+ * Implements fallocate(2), SEEK_DATA and SEEK_HOLE for written blocks.
  *
- * The store charges whole chunks. So an allocated chunk is an open one in which nothing was written yet, and its row
- * keeps the allocation over a restart. The file system below gets the same request, so the disk allocates it, too. A chunk
- * that is punched as a whole becomes absent and is no longer charged. When part of a chunk is punched, the file system
- * gets the pages back, and the charge stays. So it does for a chunk that has content in the under file system: absent, it
- * would be fetched again.
+ * The store accounts space (the charge) in whole chunks. So an allocated chunk is an open one in which nothing was
+ * written yet, and its row keeps the allocation over a restart. The file system below gets the same request, so the
+ * disk allocates it, too. A chunk that is punched as a whole becomes absent and is no longer charged. When part of a
+ * chunk is punched, the file system gets the pages back, and the charge stays. The charge also stays for a chunk that
+ * has content in the under file system: if it became absent, it would be fetched again.
  *
  * All of this happens in place, also in files whose descriptors clients have: they read zeros there.
  */
@@ -72,7 +72,7 @@ static int give_chunks_back(struct block_store *s, struct block *b, uint64_t chu
     pthread_mutex_unlock(&s->lock);
     if (!x.gone)
         return 0;
-    /* Without its last chunk, only the row shows the next start how long the block is. */
+    /* Record the length now: without its last chunk, only the row tells the next start how long the block is. */
     x.row = x.durable < x.length;
     x.durable = x.length;
     int r = block_file_sync(s, b->file);
@@ -251,7 +251,7 @@ int block_space_find(struct block_store *s, const struct block_key *key, uint32_
         if (r == 0) {
             r = find(b, length, offset, ret_data, ret_hole, ret_holes);
             block_size_check(s, f);
-            /* In a file that was found too short, only a read can distinguish holes from lost data. */
+            /* In a file that another program has truncated, only a read can distinguish holes from lost data. */
             r = f->losses ? -EOPNOTSUPP : r;
             r = r ?: check_hole(s, b, key, offset, *ret_data);
             block_file_unuse(s, f);

@@ -39,8 +39,8 @@ uint32_t block_interrupted_list(struct block_store *s, struct block_key *out, ui
     return n;
 }
 
-/* Delete the writing row of an earlier boot. A block that is being written again has a writing row of this boot. Not
- * synced: a row that comes back is only reported again. */
+/* Delete the row that marks the block as being written in an earlier boot. If the block is being written again, the row
+ * is of this boot, and stays. No sync is needed: a row that a power cut brings back is only reported again. */
 static int delete_row(struct block_store *s, const struct block_key *key)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();

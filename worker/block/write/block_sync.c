@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the block store syncs, and when. Each item names a step, what comes before it, and why. Letters are kinds of
- * index rows (enum block_row_kind).
+ * Syncs the block store's data, and advances the sync mark: the checksum_seq up to which all chunks are on disk. The
+ * list gives the order of writes and syncs that makes the store crash-safe. Each item names a step, what comes before
+ * it, and why. Letters are kinds of index rows (enum block_row_kind).
  *
  * - Create a file. First: `c` row, synced (64 to 1,024 names at a time). Why: no file without a record: nothing to
  *   search for after a crash.
@@ -44,7 +45,8 @@
  * - Move the mark, acknowledge an fsync. First: `fdatasync`; then the `b` row with the length that was acknowledged
  *   before it began. Why: what is on disk for certain.
  *
- * When 256 or more new files wait for the mark, one syncfs replaces their fdatasyncs (ext4 and XFS, Linux 5.17 or later).
+ * When 256 or more new files wait for the mark, one syncfs replaces their fdatasyncs (ext4 and XFS, Linux 5.17 or
+ * later).
  */
 #include "worker/block/write/block_sync.h"
 
@@ -172,7 +174,7 @@ static int sync_all(struct block_store *s, bool streams_too)
         row.synced_checksum_seq = upto;
     s->row = row;
     pthread_mutex_unlock(&s->lock);
-    if (r < 0) { /* the store has failed; still try to record the doubtful range */
+    if (r < 0) { /* the store has failed; still try to record which chunks may not be on disk */
         struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
         struct block_row_key key = block_key_u32(BLOCK_ROW_DIR, s->dir.identity.directory_id);
         if (b) {
@@ -207,7 +209,8 @@ int block_store_sync_most(struct block_store *s)
     return move_mark(s, false);
 }
 
-/* A syncfs reports a failure only once. So this one counts as a shared sync (block_group.c), and after a failure none proves anything. */
+/* A syncfs reports a failure only once. So this one shares group_busy and group_works with block_group.c: after one
+ * syncfs has failed, no later one proves that data is on disk. */
 void block_sync_inherited(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
@@ -233,8 +236,8 @@ void block_sync_inherited(struct block_store *s)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* After a reboot, all that the last boot did not sync is in doubt. A file system that has failed and was mounted again
- * has lost as much, and so may one that has failed a sync. */
+/* After a reboot, mark all chunks that the last boot did not sync, so that they are verified before use. The same holds
+ * after a failed file system was mounted again, or after a failed sync, since those can lose as much. */
 int block_sync_check_boot(struct block_store *s)
 {
     int r = block_io_read_boot_id(s->boot_id);

@@ -4,10 +4,10 @@
 
 #include "worker/block/state/block_core.h"
 
-/* block_store_sync(), except for the streams that block_flow_defers(). */
+/* Like block_store_sync(), but skips the large sequential writes that are left to paced writeback (block_flow.h). */
 int block_store_sync_most(struct block_store *s);
 
-/* Sync the bundles of an earlier process, once. No row says which of them need it. */
+/* Sync the whole file system once, because an earlier process may have left bundles unsynced, and no row says which. */
 void block_sync_inherited(struct block_store *s);
 
 /* At start: after a reboot, mark the data that the last boot did not sync as doubtful. */

@@ -27,7 +27,8 @@ int block_unpack_read(struct block_store *s, struct block *b, void *data)
     return memcmp(b->entry_crc, u.crc, sizeof(b->entry_crc)) == 0 ? 0 : -CV_DATA_DAMAGED;
 }
 
-/* Write the only chunk, and add its row. Written data may have had an fsync, so the copy is on disk before a row points to it. */
+/* Write a packed block's only chunk to its new backing file, and add its row. Written data may have had an fsync, so
+ * its copy is synced before a row points to it. */
 static int copy_chunk(struct block_store *s, const struct block *b, const void *data, struct block_file *to,
                       struct block_batch *batch)
 {

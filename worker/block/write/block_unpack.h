@@ -10,5 +10,6 @@ int block_unpack_read(struct block_store *s, struct block *b, void *data);
 /* block_unpack() if the claimed block is bundled under this epoch. */
 int block_unpack_to_write(struct block_store *s, struct block *b, uint64_t epoch);
 
-/* Give a claimed, packed block a backing file. If it is damaged, clean data is dropped and written data becomes torn. BLOCKING. */
+/* Give a claimed, packed block a backing file. If it is damaged, clean data is dropped and written data is marked as
+ * lost. BLOCKING. */
 int block_unpack(struct block_store *s, struct block *b, uint32_t block_bytes);

@@ -225,7 +225,7 @@ static int save_all(struct block_store *s, struct block_file *f)
 int block_write_sync(struct block_store *s, uint64_t inode)
 {
     struct block_file *f;
-    /* Each fsync comes to all volumes, so a full one must not refuse it. */
+    /* Do not check for a full index here: each fsync goes to all volumes, so a full one must not refuse it. */
     int r = s->failed ? -CV_STOPPING : block_bundle_sync(s, inode);
     bool has_rows = r > 0;
     if (r >= 0)
