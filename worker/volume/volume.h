@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internals of worker_volumes.h. The files from the top down: each calls only those below it.
+ * The internal state of a worker's set of volumes (worker_volumes.h), and the functions that its files share. The files
+ * from the top down: each calls only those below it.
  *
  *   worker_volumes.c       open, start, stop; the service thread, which runs each second
  *   volume_members.c       volumes join, fail, return and leave
@@ -11,12 +12,12 @@
  *   volume_trim.c          cache shares and TTLs
  *   volume_scratch.c       the part of scratch space that evicts
  *   volume_each.c          calls that reach every volume
- *   volume_route.c         the table of routes
+ *   volume_route.c         remembers each block's volume (routes), and keeps users out during a move
  *   volume_place.c         which volume has a block, and which gets it
  *   volume_inventory.c        the file that lists the volumes
  *   volume_work.c          disk calls of threads that serve all volumes
  *   volume_queue.c         the disk queues
- *   volume_set.c           holding a volume; what a failed one has lost; policies
+ *   volume_set.c           references to a volume; what a failed one has lost; policies
  *   volume_maintenance.c   the two threads of each volume
  *
  *                 named in worker.dirs            no longer named               empty
@@ -24,8 +25,8 @@
  *         ▲                             │   ▲
  *         └──── no longer named ───── FAILED (closed; opened again after a pause)
  *
- * One thread changes the set: the opener, then the service thread. Any thread may take a volume to FAILED. The last volume in service
- * stays there when it fails, so a route always finds a store.
+ * One thread changes the set: the thread that opens it, then the service thread. Any thread may take a volume to
+ * FAILED. The last volume in service stays there when it fails, so a route always finds a store.
  */
 #pragma once
 
@@ -42,7 +43,7 @@
 #define VOLUME_FIRST_ID     1
 #define VOLUME_COPY_COUNTS  1024
 
-/* Levels of a volume, in per cent of its capacity. Its store evicts from 96 on. */
+/* Fill levels of a volume, in per cent of its capacity. Its block store begins to evict at 96 %. */
 #define VOLUME_FILL_LEVEL 80 /* above this level, fetched data goes to a slower tier */
 #define VOLUME_LOW_LEVEL  85 /* cold data moves to a slower tier until the volume is at this level */
 #define VOLUME_HIGH_LEVEL                                                                                              \
@@ -59,8 +60,8 @@ struct volume_walk {
 struct volume {
     struct worker_volumes *all;
     _Atomic enum volume_state state;
-    _Atomic uint32_t users;    /* callers of volume_hold(), for which the store stays open */
-    _Atomic uint32_t routes;   /* routes that are taken; each is a user */
+    _Atomic uint32_t users;    /* references from volume_hold(), which keep the store open */
+    _Atomic uint32_t routes;   /* routes to blocks of this volume that are in use; each counts in `users` */
     struct block_store *store; /* NULL: closed */
 
     /* The following fields are set while the volume is closed, and under the lock. */
@@ -73,13 +74,14 @@ struct volume {
     _Atomic uint64_t size;          /* the size that worker.dirs gives */
     _Atomic uint64_t full_until_ns; /* a write has found no space, so new blocks go elsewhere until this time */
     _Atomic bool abandoned;         /* the volume is leaving, and its clean data no longer counts */
-    _Atomic bool closing;           /* the volume is leaving and empty, so it takes no written data in any case */
-    _Atomic bool erasing;           /* the volume is unused, but a disk thread still closes and erases it */
+    /* The volume is leaving and empty, so it takes no written data, even as the last resort. */
+    _Atomic bool closing;
+    _Atomic bool erasing; /* the volume is unused, but a disk thread still closes and erases it */
 
     /* The following fields belong to volume_maintenance.c. */
     struct volume_maintenance *maintenance;
     _Atomic uint64_t dirty_bytes;
-    _Atomic uint64_t unsaved_bytes; /* the dirty bytes that no scratch attachment evicts */
+    _Atomic uint64_t unsaved_bytes; /* the dirty bytes, without those of scratch space with --evict */
     _Atomic uint64_t fullest_bytes; /* the most unsaved bytes that one attachment has */
     _Atomic uint32_t fullest;
     _Atomic uint64_t taken_bytes;        /* written or allocated since the start */
@@ -87,25 +89,28 @@ struct volume {
     _Atomic bool counted;                /* the maintenance has computed the byte counts above */
 
     /* The following fields belong to volume_balance.c. */
-    _Atomic uint64_t misplaced_bytes; /* written data in memory that belongs on a disk, by the last walk */
-    pthread_mutex_t down_lock; /* guards the walk `down`, which moves from slower volumes into this one also run */
+    _Atomic uint64_t misplaced_bytes; /* written data in a memory volume that belongs on a disk, as of the last walk */
+    /* Guards the walk `down`; promotions from slower volumes also run it, to make space here. */
+    pthread_mutex_t down_lock;
 
-    /* The following fields belong to volume_probe.c. */
+    /* The following fields belong to volume_probe.c, which tests the disk periodically. */
     struct volume_probe *probe;
     _Atomic uint64_t probe_began_ns, probe_took_ns; /* when the running probe began, or 0; how long the last one took */
-    _Atomic uint64_t probe_steps;                   /* odd while a probe waits for the disk */
+    _Atomic uint64_t probe_steps;                   /* odd while the disk's test waits for a system call */
 
     /* The following fields belong to volume_queue.c and volume_work.c. */
     struct io_queue queue;
-    _Atomic int stuck; /* calls of volume_work() that were given up and have not ended */
+    _Atomic int stuck; /* calls of volume_work() that their callers have abandoned, and that still run */
 
-    /* Belongs to volume_scratch.c, and is guarded by worker_volumes.lock. */
+    /* An array of struct excess: the scratch attachments that have written while the volume was nearly full. It belongs
+     * to volume_scratch.c, and is guarded by worker_volumes.lock. */
     struct buf excesses;
 
     /* The following fields belong to volume_trim.c. */
     pthread_mutex_t trim_lock; /* guards the next two fields */
     struct volume_walk trim;
-    uint32_t trim_in_vain; /* attachment for which not_before_ns holds */
+    /* The attachment that the last trim left above its share; trim.not_before_ns applies to it. */
+    uint32_t trim_in_vain;
 
     /* Owned by the service thread. */
     struct worker_dir dir;     /* the volume's last entry in worker.dirs */
@@ -117,16 +122,16 @@ struct volume {
     uint64_t rescue_bytes; /* written data in memory that belongs on a disk, counted so far in this walk */
     uint64_t cooled_ns;
     bool demoted;       /* the current walk for cold blocks has found some to move */
-    bool unused;        /* no route led to the volume when the walk that empties it began */
+    bool unused;        /* no request was using the leaving volume when the current walk began */
     bool cools;         /* the current walk for cold blocks also ages warm ones */
-    uint64_t left_over; /* blocks that the walk which empties the volume has found, and must move */
+    uint64_t left_over; /* blocks that must still move off the leaving volume, found so far in this walk */
     int leave_error;    /* why a block could not move off the leaving volume */
 };
 
 /* A written block that was in the memory of a volume when it failed. */
 struct volume_loss {
     uint64_t inode, epoch;
-    uint32_t index, length, failure; /* failure: counts from 1 */
+    uint32_t index, length, failure; /* failure: the number of the volume failure, from 1 on */
 };
 
 struct route_shard {
@@ -142,19 +147,19 @@ struct worker_volumes {
     struct block_identity_options identity; /* the ids of the cluster and the worker */
     struct block_generations *generations;
     struct block_curve *curve;
-    uint64_t boot; /* the boot that writers get, except for inodes with losses */
+    uint64_t boot; /* the boot id that writers get, unless a failed volume may have lost writes to their inode */
 
     struct volume volumes[WORKER_VOLUMES_MAX];
     _Atomic uint32_t count;        /* slots that have ever been used */
     _Atomic(struct volume *) lone; /* the only volume in service; NULL: there are several */
-    _Atomic bool plain;            /* `lone` is the only volume of all, and no block in it has a role */
+    _Atomic bool plain;            /* `lone` is the only volume of all, and no move of a block is unfinished in it */
     _Atomic uint32_t missing;      /* failed volumes that may have written data */
     _Atomic uint32_t tiers;        /* the set of tiers in service */
-    _Atomic uint32_t generation;   /* rises when the set changes: remembered routes are void */
+    _Atomic uint32_t generation;   /* rises when the set changes, which invalidates the cached locations of blocks */
     _Atomic uint32_t failures;     /* failures of volumes since the start */
     _Atomic bool had_disk;         /* some volume is or was a disk */
     _Atomic bool has_shares;       /* some policy has a cache share */
-    _Atomic uint32_t probe_ms;     /* interval between two probes of a volume */
+    _Atomic uint32_t probe_ms;     /* interval between two tests of a volume's disk */
     _Atomic uint64_t promoted, demoted, trimmed, expired;
 
     struct route_shard shards[VOLUME_ROUTE_SHARDS];
@@ -164,20 +169,22 @@ struct worker_volumes {
     struct io_queue shared_queue;
     _Atomic bool has_queues; /* the disk queues run: true between start and stop */
     _Atomic bool is_stalled;
-    _Atomic int stuck; /* all work that was given up and has not ended */
+    _Atomic int stuck; /* abandoned disk calls of all volumes that still run */
 
     pthread_mutex_t lock; /* guards states of volumes and all below; never held across I/O */
     pthread_cond_t wake;
     struct volume *home;
-    struct buf losses;   /* struct volume_loss, by inode */
-    uint32_t lost_all;   /* the last failure whose losses are not all in `losses`; it counts for every inode */
+    struct buf losses; /* struct volume_loss, by inode */
+    /* The last volume failure whose lost blocks are not all in `losses`; it applies to every inode. */
+    uint32_t lost_all;
     struct buf policies; /* struct volume_policy, by attachment */
     double fraction;     /* worker_volumes_set_fraction(); 0: not known */
     uint32_t requested_attachment;
     uint64_t requested_ns;
     struct buf next_dirs;             /* struct worker_dir: what worker_volumes_set_dirs() has left for the thread */
     struct block_store_status closed; /* the summed counters of the stores that were closed */
-    struct buf gathers;               /* struct rec_block: the next block of each file to be gathered */
+    /* struct rec_block: the next block of each file that is being moved into one volume. */
+    struct buf gathers;
     bool woken;
     _Atomic bool running;
 
@@ -202,15 +209,16 @@ static inline bool volume_set_lacks_disk(const struct worker_volumes *v)
     return v->had_disk && !(v->tiers & TIER_SET_DISKS) && !v->missing;
 }
 
-/* Rises when a move has copied a block of the inode, before it checks the source again. Inodes share these counts. */
+/* Returns the inode's counter of moves. It rises when a move has copied a block, before the move checks its source
+ * again. Several inodes share one counter. */
 static inline _Atomic uint32_t *volume_copies_of(struct worker_volumes *v, uint64_t inode)
 {
     return &v->copies[inode % VOLUME_COPY_COUNTS];
 }
 
-/* ---- volume_members.c; the opener or the service thread, BLOCKING ---- */
+/* ---- volume_members.c; during the open or on the service thread, BLOCKING ---- */
 
-/* Check that these can be directories of this worker. Any thread. Logs. */
+/* Check that this worker can use these directories as volumes, and log why not. Any thread. */
 int volume_members_check(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, const char *origin);
 
 /* At start: find out which worker the directories belong to, and open them. Logs. */
@@ -227,7 +235,7 @@ void volume_members_close_all(struct worker_volumes *v);
 /* Apply the dynamic options. Any thread. */
 void volume_members_tune(struct worker_volumes *v);
 
-/* ---- volume_probe.c; the opener or the service thread ---- */
+/* ---- volume_probe.c; during the open or on the service thread ---- */
 
 #define VOLUME_PROBE_MS 1000
 
@@ -265,10 +273,10 @@ struct volume_move {
     int result;        /* -ENODATA the block is not in the source volume; -CV_BUSY; -CV_NO_SPACE; -CV_DATA_DAMAGED */
 };
 
-/* Move blocks out of a held volume; they share their syncs. */
+/* Move blocks out of a volume to which the caller has a reference. The moves share their syncs. */
 void volume_move(struct volume *from, struct volume_move *moves, unsigned count);
 
-/* Get the volume that has the block now, held, and what it has of the block. */
+/* Get a reference to the volume that has the block now, and what that volume has of the block. */
 int volume_lookup(struct worker_volumes *v, const struct rec_block *b, struct volume **ret,
                   struct block_found *ret_found);
 
@@ -295,7 +303,7 @@ enum route_access {
     ROUTE_ACCESS_OPEN,
     ROUTE_ACCESS_NO_WRITERS, /* a written block is being copied */
     ROUTE_ACCESS_CLOSED,     /* the block is changing its volume */
-    ROUTE_ACCESS_DRAINING,   /* the block needs another volume: closed until the last user has gone */
+    ROUTE_ACCESS_DRAINING,   /* the block must change its volume, so new users wait until the last one has gone */
 };
 
 struct route {
@@ -318,11 +326,12 @@ void volume_routes_fini(struct worker_volumes *v);
 /* Take the exclusive right to move the block. Errors: -CV_BUSY another thread has it. */
 int route_begin_move(struct route *r);
 
-/* Restrict access, and wait until the users that this shuts out have gone. BLOCKING. Errors: -CV_BUSY they stay. */
+/* Restrict access to the block, and wait until the users that are now excluded have gone. BLOCKING. Errors: -CV_BUSY
+ * some are still there after wait_ms. */
 int route_shut(struct route *r, enum route_access access_mode, uint32_t wait_ms);
 
-/* End the move, and open the route again. to: NULL, or the held volume that has the block from now on; the route must
- * then be closed. */
+/* End the move, and allow access to the block again. `to` is NULL, or the volume that has the block from now on. In
+ * that case the caller holds `to`, and access must be ROUTE_ACCESS_CLOSED. */
 void route_end_move(struct route *r, struct volume *to);
 
 /* ---- volume_place.c ---- */
@@ -337,12 +346,12 @@ struct volume_wish {
     const struct volume *except; /* NULL, or a volume that must not be chosen */
 };
 
-/* Bytes that can be written there, or pinned, if clean data is evicted. Held. */
+/* Returns the bytes that can be written or pinned on the volume if clean data is evicted. The caller holds vol. */
 uint64_t volume_free_space(struct volume *vol);
 
 uint64_t volume_capacity(struct volume *vol); /* the caller holds vol */
 
-/* Returns the bytes until the volume is `percent` full; negative if it is fuller. Held. */
+/* Returns the bytes until the volume is `percent` full; negative if it is fuller. The caller holds vol. */
 int64_t volume_below(struct volume *vol, unsigned percent);
 
 bool volume_takes_written(const struct volume *vol, const struct volume_policy *p);
@@ -351,26 +360,28 @@ bool volume_takes_written(const struct volume *vol, const struct volume_policy *
  * not known. */
 bool volume_misplaces(const struct volume *vol, uint32_t attachment);
 
-/* The fastest volume of these tiers that has space for the wish when it evicts. Held; NULL: none. */
+/* Returns a new reference to the fastest volume of these tiers that has space for the block after evicting. NULL:
+ * none. */
 struct volume *volume_choose(struct worker_volumes *v, const struct volume_wish *w, unsigned tiers);
 
-/* The volume for a new block, held. NULL: none may take it. */
+/* Returns a new reference to the volume that gets a new block. NULL: no volume may take it. */
 struct volume *volume_place(struct worker_volumes *v, const struct volume_wish *w);
 
-/* The volume whose copy of the block counts, held; NULL: none has one. tidy: nobody uses the block, so interrupted
- * moves are settled. BLOCKING. */
+/* Get a reference to the volume that has the valid copy of the block; NULL: none has one. tidy: nobody uses the block,
+ * so interrupted moves are finished or undone. BLOCKING. */
 int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool tidy, struct volume **ret,
                 struct block_found *ret_found);
 
-/* ---- volume_inventory.c; the opener or the service thread, BLOCKING ---- */
+/* ---- volume_inventory.c; during the open or on the service thread, BLOCKING ---- */
 
 #define VOLUME_INVENTORY_NAME "volumes"
 
-/* Enter the volumes of the newest inventory in these directories as failed ones. *ret_home: the id of the home volume, or 0. */
+/* Read the newest list of volumes (the inventory) from these directories, and add its volumes in state FAILED.
+ * *ret_home: the id of the volume with the worker's own files, or 0. */
 int volume_inventory_load(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, uint32_t *ret_home);
 
-/* Write the inventory to every open volume. Returns the error of `probe`, which may be NULL. Other volumes that fail
- * leave service. */
+/* Write the list of volumes to every open volume. Returns the error of the write to `probe`, a volume that is being
+ * opened (may be NULL). Other volumes whose disks fail leave service. */
 int volume_inventory_save(struct worker_volumes *v, const struct volume *probe);
 
 /* Replace a small file in the volume's directory, by volume_work(). name is a literal. */
@@ -378,11 +389,12 @@ int volume_write_file(struct volume *vol, const char *name, const void *p, size_
 
 /* ---- volume_work.c ---- */
 
-/* As worker_volumes_work(), for work that uses no other volume. The caller holds vol, or is the service thread. It does not run again.
- * Errors: -CV_STOPPING the volume has failed or is being erased, and the work has not ended. */
+/* Like worker_volumes_work(), for work that uses only this volume. If the volume fails, the work is not repeated. The
+ * caller holds vol, or is the service thread. Errors: -CV_STOPPING the volume has failed or is being erased, and the
+ * work has not ended. */
 int volume_work(struct volume *vol, int (*work)(struct volume *vol, void *arg), void *arg, size_t size);
 
-/* Does this thread run work that its caller has given up? */
+/* Returns whether this thread runs work that its caller has stopped waiting for. */
 bool volume_work_is_given_up(void);
 
 /* ---- volume_queue.c ---- */
@@ -391,11 +403,13 @@ void volume_queues_start(struct worker_volumes *v);
 /* Waits for stuck tasks; does nothing if the queues were not started. */
 void volume_queues_stop(struct worker_volumes *v);
 void volume_queue_push(struct disk_task *t, struct worker_volumes *v, struct volume *vol);
-void volume_queues_review(struct worker_volumes *v); /* finds stuck tasks; each probe calls it */
+/* Finds tasks that hang on a disk; each periodic disk test calls it. */
+void volume_queues_review(struct worker_volumes *v);
 
 /* ---- volume_set.c ---- */
 
-/* Keep the volume's store open. false: it is not in service. A volume whose store has failed is taken out here. */
+/* Take a reference that keeps the volume's store open. Returns false if the volume is not in service. If its store has
+ * failed, this takes it out of service. */
 bool volume_hold(struct volume *vol);
 void volume_unhold(struct volume *vol);
 static inline void volume_unholdp(struct volume **vol)
@@ -407,14 +421,14 @@ static inline void volume_unholdp(struct volume **vol)
 /* Returns whether a held volume is out of service. If its store has failed, this takes it out. */
 bool volume_is_out(struct volume *vol);
 
-/* reason may be NULL. */
+/* Change the volume's state. reason may be NULL. */
 void volume_set_state(struct volume *vol, enum volume_state state, const char *reason);
 void volume_set_reason(struct volume *vol, const char *reason);
 
 /* Add a new volume, in state FAILED at first. NULL: no slot is free. */
 struct volume *volume_add(struct worker_volumes *v, const char *path, uint32_t id, enum tier tier, bool has_served);
 
-/* The last failure that may have taken written blocks of the inode; 0: none. */
+/* Returns the number of the last volume failure that may have lost written blocks of the inode; 0: none. */
 uint32_t volume_last_loss(struct worker_volumes *v, uint64_t inode);
 
 /* May a failed volume have bytes that this request builds on, or that were acknowledged under its grant? */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Chooses the blocks that move. Hot ones go up while the faster tier has space. Cold ones go down to make that space,
- * and when a volume is above its high level. Pinned blocks stay in their tier. A leaving volume gives away all that it
- * can. Written data leaves memory, unless its scratch space names that tier. Only list_blocks() and flush() wait for
- * disks, and both give up on one that hangs.
+ * Chooses the blocks that move between a worker's volumes. Hot blocks go up while the faster tier has space. Cold ones
+ * go down to make that space, and when a volume is above VOLUME_HIGH_LEVEL. Pinned blocks stay in their tier. A leaving
+ * volume gives away all that it can. Written data leaves memory, unless its scratch space names that tier. Only
+ * list_blocks() and flush() wait for disks, and both give up on one that hangs.
  */
 #include <errno.h>
 #include <stddef.h>
@@ -63,7 +63,7 @@ static int list_work(struct volume *vol, void *arg)
     return n;
 }
 
-/* Returns the number of blocks. */
+/* List up to max blocks of the volume after the cursor, with their use. Returns their number. */
 static int list_blocks(struct volume *vol, struct block_cursor after, int max, struct page *p)
 {
     p->after = after;
@@ -71,7 +71,8 @@ static int list_blocks(struct volume *vol, struct block_cursor after, int max, s
     return volume_work(vol, list_work, p, offsetof(struct page, blocks) + (size_t)max * sizeof(p->blocks[0]));
 }
 
-/* Move a batch of blocks. The work takes its own holds of the volumes, since it may outlive the caller's. */
+/* Move a batch of blocks. The work takes its own references to the volumes, since it may still run after the caller has
+ * dropped its own. */
 static int move_work(struct worker_volumes *v, void *arg)
 {
     struct batch *b = arg;
@@ -102,7 +103,7 @@ static void flush(struct batch *b)
     b->bytes = 0;
 }
 
-/* Add a move to the batch, which takes over the hold of `to`. */
+/* Add a move to the batch, which takes over the caller's reference to `to`. */
 static void add(struct batch *b, uint64_t inode, uint32_t index, uint64_t bytes, struct volume *to, bool urgent)
 {
     b->moves[b->count++] = (struct volume_move){inode, index, to, urgent, .result = -CV_BUSY};
@@ -126,7 +127,8 @@ static unsigned slower_tiers(const struct volume *vol)
     return vol->all->tiers & TIER_SET_ALL << (vol->tier + 1);
 }
 
-/* Written data moves only when clean data cannot make the space. */
+/* Returns whether unevictable data nearly fills the volume. Only then does written data move to a slower tier, because
+ * moving clean data cannot make the space. */
 static bool is_full_of_written(struct volume *vol)
 {
     return volume_free_space(vol) < volume_capacity(vol) / 100 * (100 - VOLUME_FILL_LEVEL);
@@ -150,8 +152,8 @@ static void consider_down(struct batch *batch, const struct seen *seen)
         add(batch, b->inode, b->index, use.bytes, to, false);
 }
 
-/* Move cold blocks down until `space` is free below the low level. pressed: the volume is too full, so it cools without
- * delay. Returns whether anything has moved. */
+/* Move cold blocks to a slower tier until `space` is free below the low level. pressed: the volume is too full, so if
+ * no block is cold, warm ones are aged without delay. Returns whether anything has moved. */
 static bool demote(struct volume *vol, uint64_t space, bool pressed)
 {
     struct batch batch = {.from = vol};
@@ -172,7 +174,7 @@ static bool demote(struct volume *vol, uint64_t space, bool pressed)
         vol->down =
             (struct volume_walk){.not_before_ns = vol->demoted || batch.planned ? 0 : clock_ns() + NS_PER_S / 2};
         vol->demoted = false;
-        if (batch.planned) /* the walk must not come to a block that is in the batch */
+        if (batch.planned) /* the next walk must not find a block that is still in the batch */
             break;
     }
     vol->demoted |= batch.planned && vol->down.cursor.started;
@@ -223,7 +225,7 @@ static bool promote(struct volume *vol)
     return batch.moved;
 }
 
-/* ---- out of memory ---- */
+/* ---- written data from memory to a disk ---- */
 
 static void consider_rescue(struct batch *batch, const struct seen *seen)
 {
@@ -272,7 +274,7 @@ bool volume_balance(struct volume *vol)
     return moved;
 }
 
-/* ---- out ---- */
+/* ---- emptying a leaving volume ---- */
 
 /* Decide whether a block of a leaving volume moves. Clean data moves too, if another volume has free space for it. */
 static void consider_out(struct batch *batch, const struct seen *seen)
@@ -311,7 +313,9 @@ static void say_why_it_stays(struct volume *vol)
     pthread_mutex_unlock(&vol->all->lock);
 }
 
-/* Once a walk finds nothing that must move, clean data is abandoned. Then the routes to it end, and one more walk has to find nothing. */
+/* Finish one walk over a leaving volume. Once a walk finds nothing that must move, the volume's clean data is
+ * abandoned, so that requests stop using it. The volume is empty when two walks in a row find nothing and end without a
+ * request using it. */
 static enum volume_leaving end_walk(struct volume *vol)
 {
     bool nothing = !vol->left_over && !vol->leave_error, was_unused = vol->unused;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls that reach every volume in service. One that fails meanwhile is left out, like those that failed before. */
+/*
+ * Applies calls to the block stores of all volumes in service: changes of an inode, listings, and sums. A volume that
+ * fails during a call is skipped, like those that failed before.
+ */
 #include <errno.h>
 
 #include "base/error.h"
@@ -39,10 +42,10 @@ static int call_one(struct block_store *s, const struct call *c)
     return -EINVAL;
 }
 
-/* Apply a change of an inode to every volume. The first error counts; -ESTALE only if every volume says so. A block
- * that moves can escape a change: that passes the target before the copy is there, and the source after the move has
- * checked it. So a change goes round again if a copy has ended meanwhile. Then it finds both. Work that was given up
- * stops: another run has made its changes, and the volumes may have newer blocks by now. */
+/* Apply a change of an inode to every volume. Returns the first error, but -ESTALE only if no volume succeeds. A moving
+ * block can escape a change: the change may reach the target before the copy does, and the source after the move's last
+ * check. So the change is repeated if a copy has ended meanwhile, and then finds both copies. Work that its caller has
+ * abandoned stops: a retry has made its changes, and the volumes may have newer blocks by now. */
 static int call_all(struct worker_volumes *v, const struct call *c)
 {
     bool changes = c->what != CALL_SYNC && c->what != CALL_SYNC_INDEX, done = false;
@@ -103,7 +106,8 @@ int worker_volumes_sync_index(struct worker_volumes *v)
     return call_all(v, &(struct call){CALL_SYNC_INDEX});
 }
 
-/* A move that is stuck may keep a deleted file busy, and later deletions must not wait for it. The sweep finds what is left. */
+/* Ignores -CV_BUSY for a deleted file while a disk hangs: a stuck move may keep the file busy, and later deletions must
+ * not wait for it. The sweep for orphans finds what is left. */
 int worker_volumes_remove(struct worker_volumes *v, uint64_t inode, enum block_remove_what what)
 {
     int r = call_all(v, &(struct call){CALL_REMOVE, {.inode = inode}, .remove = what});
@@ -217,7 +221,7 @@ static uint32_t directory_of(uint64_t file_id)
     return (uint32_t)(file_id >> BLOCK_DIRECTORY_SHIFT) + 1;
 }
 
-/* The volume in service with the lowest id from this one on; held. */
+/* Returns a new reference to the volume in service that has the lowest id of at least `id`, or NULL. */
 static struct volume *hold_from(struct worker_volumes *v, uint32_t id)
 {
     struct volume *found = NULL;
@@ -328,7 +332,7 @@ uint64_t worker_volumes_free_space(struct worker_volumes *v)
     return space;
 }
 
-/* A failed volume counts with what it had. */
+/* Sums the written data of all volumes. A failed volume counts with its last known sum. */
 bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret)
 {
     bool known = true;

@@ -17,7 +17,7 @@ struct volume_inventory_head {
     uint32_t version;
     uint32_t count;
     uint64_t sequence;
-    uint64_t boot;       /* the boot that writers get after the next start, if no volume's boot has changed */
+    uint64_t boot;       /* the boot id that writers get after the next start, if no volume's own boot id has changed */
     uint32_t next_id;    /* the id for the next new directory */
     uint32_t home;       /* id of the volume with the worker's own files */
     uint8_t all_allowed; /* 1: written data may lie in any volume. Only 0.6 and earlier read this */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Gathers a file in one volume. Its blocks lie on all disks of their tier, but passthrough needs them in one backing
- * file. So a file that was opened that way moves to the volume of its first block, if all of it is cached in that tier.
+ * Moves all blocks of a cached file into one volume. A file's blocks are spread over all disks of their tier, but FUSE
+ * passthrough needs them in one backing file. So a file that was opened that way moves to the volume of its first
+ * block, if all of it is cached in that tier.
  */
 #include <errno.h>
 
@@ -29,7 +30,7 @@ static uint32_t length_of(const struct rec_block *b)
                          (uint64_t)b->block_bytes);
 }
 
-/* The volume that has all of this clean block; held. NULL: none. */
+/* Returns a new reference to the volume that has all of this clean block. NULL: none. */
 static struct volume *holder_of(struct worker_volumes *v, const struct rec_block *b)
 {
     struct volume *vol cleanup(volume_unholdp) = NULL;
@@ -51,7 +52,8 @@ static bool is_worth_it(struct volume *to, struct rec_block b)
     return bytes && bytes < volume_free_space(to) && b.file_bytes <= block_export_whole_max(to->store);
 }
 
-/* Returns 1 if the next block is to follow. */
+/* Move one block to the volume of its file's first block. For block 0, only decide whether moving the file is
+ * worthwhile. Returns 1 to continue with the next block. */
 static int gather_block(struct worker_volumes *v, void *arg)
 {
     const struct rec_block *b = arg;

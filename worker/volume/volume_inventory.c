@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads and writes the inventory (volume_format.h). */
+/* Reads and writes the inventory: the file in each volume that lists all of a worker's volumes (volume_format.h). */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -64,7 +64,8 @@ static int enter_volumes(struct worker_volumes *v, const struct buf *inventory, 
     return 0;
 }
 
-/* Without any inventory, an empty directory may be the mount point of a disk with written data. */
+/* Refuse to start with an unformatted disk directory. Without a readable list of volumes, it may be the mount point of
+ * an unmounted disk with written data. */
 static int refuse_empty_disks(const struct worker_dir *dirs, uint32_t count)
 {
     struct block_identity_options id;
@@ -150,7 +151,8 @@ struct small_file {
     char bytes[];
 };
 
-/* Checks for the file `identity`, so that nothing is written into an empty mount point. */
+/* Replace a small file in the volume's directory. The file `identity` must exist, so that nothing is written into an
+ * empty mount point. */
 static int replace(const struct volume *vol, const char *name, const void *p, size_t n)
 {
     int fd cleanup(closep) = -1;
@@ -176,7 +178,7 @@ int volume_write_file(struct volume *vol, const char *name, const void *p, size_
     return volume_work(vol, replace_work, f, sizeof(*f) + n);
 }
 
-/* Returns the home volume, held. NULL: it has left service. */
+/* Returns a new reference to the volume with the worker's own files. NULL: it has left service. */
 static struct volume *hold_home(struct worker_volumes *v)
 {
     pthread_mutex_lock(&v->lock);
@@ -213,12 +215,13 @@ int volume_inventory_save(struct worker_volumes *v, const struct volume *probe)
 {
     struct buf inventory cleanup(buf_fini) = {0};
     uint32_t failures = v->failures;
-    if (failures != v->saved_failures) /* the next process does not know which inodes have lost writes */
+    /* A new boot id for all writers: the next process will not know which inodes have lost writes. */
+    if (failures != v->saved_failures)
         v->next_boot = random_u64() | 1;
     v->saved_failures = failures;
     if (!v->has_inventory)
         return 0;
-    /* The wall clock also exceeds the sequence of a volume that is away. */
+    /* Use at least the wall clock, so that the sequence also exceeds that in the list of a volume that is away. */
     v->sequence = max(v->sequence + 1, clock_wall_ns());
     int r = encode(v, &inventory);
     if (r == 0 && probe)

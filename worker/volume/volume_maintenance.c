@@ -50,8 +50,8 @@ static int add_to_share(struct block_unevictable *sum, uint32_t attachment, uint
     return buf_append(shares, &(struct share){attachment, bytes}, sizeof(*all));
 }
 
-/* Publish the sums of written data by attachment. Attachments may change, or become known, while the store stays as it
- * is. */
+/* Publish how much written data is unsaved, and which attachment has the most. This can change while the store stays
+ * the same, because attachments may change or become known. */
 static void publish_shares(struct volume_maintenance *k)
 {
     const struct share *all = (void *)k->counted.p;
@@ -69,7 +69,8 @@ static void publish_shares(struct volume_maintenance *k)
     k->volume->fullest_bytes = fullest.dirty_bytes;
 }
 
-/* Run a part of a pass. At the end of the pass, publish the sums. */
+/* Count the next part of the volume's written and pinned data. At the end of a pass over the index, publish the
+ * sums. */
 static int count_unevictable(struct volume_maintenance *k)
 {
     k->unevictable.each_dirty = add_to_share;
@@ -115,7 +116,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* The flow thread writes streams back to the disk (block_flow.c). */
+/* The thread that paces the writeback of large sequential writes to the disk (block_flow.c). */
 static void *flow(void *arg)
 {
     struct volume_maintenance *k = arg;

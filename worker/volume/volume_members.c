@@ -25,7 +25,7 @@
 #define DAMAGED_HINT                                                                                                   \
     " is damaged. Restore that file, or give the worker up: cv node remove HOST, then format a new directory"
 
-/* The files that the worker keeps in its home, besides the list of exports. */
+/* The worker's own files, besides the list of exports. It keeps them in one volume, the home. */
 static const char *const own_files[] = {"incarnation", "settings", "access", "scrub", "host", "clone"};
 
 /* ---- checking ---- */
@@ -163,8 +163,9 @@ static int format(struct volume *vol, uint32_t *ret_id)
     return block_store_format(vol->path, &id);
 }
 
-/* Check that the directory is this volume. Memory is empty after a reboot, and is formatted again; so is a temporary
- * disk. Another empty disk is more likely not mounted. */
+/* Check that the directory is this volume. An empty directory is formatted if the volume is new, is memory (empty after
+ * a reboot), or is a temporary disk at the start. Any other empty directory is an error, since its disk is probably not
+ * mounted. */
 static int identify(struct volume *vol, const char **ret_why)
 {
     struct worker_volumes *v = vol->all;
@@ -214,8 +215,8 @@ static void close_store(struct volume *vol)
     block_store_free(store);
 }
 
-/* Count the directories of worker.dirs. Another thread replaces that option at a reload, so this one must not read
- * it. */
+/* Count the volumes that worker.dirs names. This must not read the option itself, which another thread replaces at a
+ * reload. */
 static uint32_t count_named(struct worker_volumes *v)
 {
     uint32_t count = 0;
@@ -274,7 +275,7 @@ static void pause_before_retry(struct volume *vol)
     vol->retry_ns = clock_ns() + vol->pause_ms * NS_PER_MS;
 }
 
-/* Open a volume. It is in the inventory, also on its own disk, before it takes data. */
+/* Open a volume. It is added to the list of volumes, also on its own disk, before it takes data. */
 static int try_open(struct volume *vol)
 {
     struct worker_volumes *v = vol->all;
@@ -295,7 +296,7 @@ static int try_open(struct volume *vol)
         return 0;
     }
     close_store(vol);
-    if (vol->boot) /* the volume's unsynced writes must count as lost */
+    if (vol->boot) /* a new boot id tells writers that the volume's unsynced writes may be lost */
         v->next_boot = random_u64() | 1;
     vol->boot = 0;
     why = why ?: cv_error_text(r);
@@ -307,7 +308,7 @@ static int try_open(struct volume *vol)
     return r;
 }
 
-/* ---- the home ---- */
+/* ---- the volume with the worker's own files ---- */
 
 struct own_file {
     const char *name;
@@ -388,7 +389,7 @@ void volume_members_tune(struct worker_volumes *v)
 }
 
 /* Update the state that depends on the set of volumes. Call it after every change of the set. */
-static void settle(struct worker_volumes *v)
+static void apply_set_change(struct worker_volumes *v)
 {
     v->seen_generation = v->generation;
     choose_home(v);
@@ -511,7 +512,8 @@ void volume_members_apply(struct worker_volumes *v, const struct worker_dir *dir
     }
 }
 
-/* The first disk that has an identity decides which worker the others must belong to. */
+/* Find out which cluster and worker the directories belong to. The first formatted one decides; disks come before
+ * memory. */
 static int learn_identity(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count)
 {
     int first = 0;
@@ -541,7 +543,7 @@ int volume_members_open(struct worker_volumes *v, const struct worker_dir *dirs,
         return r;
     v->home = home ? find_id(v, home) : NULL;
     if (!v->has_inventory &&
-        count > 1) { /* a writer that outlives this restart has the boot of the only directory so far */
+        count > 1) { /* a second directory joins: open the first one alone, to keep the boot id that its writers know */
         name_all(v, dirs, count);
         struct volume *first = find_id(v, v->identity.directory_id);
         r = first ? try_open(first) : 0;
@@ -553,7 +555,7 @@ int volume_members_open(struct worker_volumes *v, const struct worker_dir *dirs,
     if (r == -CV_LOCKED || !v->tiers)
         return r ?: -CV_STOPPING;
     v->boot = v->next_boot;
-    settle(v);
+    apply_set_change(v);
     return 0;
 }
 
@@ -578,7 +580,7 @@ void volume_members_tend(struct worker_volumes *v)
     }
     (void)open_due(v);
     if (v->seen_generation != v->generation)
-        settle(v);
+        apply_set_change(v);
 }
 
 static int find_written(struct volume *vol, void *arg)
@@ -595,13 +597,13 @@ static int find_written(struct volume *vol, void *arg)
     return n;
 }
 
-/* Returns whether the volume has written data, and also true if that is not known. */
+/* Returns true if the volume has written data, or if the search for it fails. */
 static bool has_written(struct volume *vol)
 {
     return volume_work(vol, find_written, NULL, 0) != 0;
 }
 
-/* Returns false if a user stays; it may be stuck on another disk. */
+/* Wait up to a second until nobody holds the volume. Returns false if a user stays; it may be stuck on another disk. */
 static bool await_users(const struct volume *vol)
 {
     int ms = 0;
@@ -610,9 +612,9 @@ static bool await_users(const struct volume *vol)
     return ms < USERS_WAIT_MS;
 }
 
-/* Take an empty volume out of service. A writer that had chosen the volume may be slower than two walks. Reads, writes
- * and fsyncs skip an unused volume, so it stays in service until it is empty and no writer can come. Returns whether it
- * is unused, and nobody holds it. */
+/* Take an empty volume out of service. A writer may have chosen the volume before the last two walks, and write only
+ * now. Reads, writes and fsyncs skip an unused volume, so it stays in service until it is empty and no writer can come.
+ * Returns whether it is unused, and nobody holds it. */
 static bool leave_service(struct volume *vol)
 {
     vol->closing = true;
@@ -640,7 +642,7 @@ static int erase_work(struct volume *vol, void *arg)
     return 0;
 }
 
-/* The inventory forgets the volume before it is erased. */
+/* The list of volumes is saved without this volume before its directory is erased. */
 void volume_members_retire(struct volume *vol)
 {
     struct worker_volumes *v = vol->all;
@@ -651,7 +653,7 @@ void volume_members_retire(struct volume *vol)
         return;
     }
     vol->erasing = true;
-    settle(v);
+    apply_set_change(v);
     int r = volume_work(vol, erase_work, NULL, 0);
     if (r == -ENOMEM) /* the work has not begun */
         (void)erase_work(vol, NULL);

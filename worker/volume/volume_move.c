@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Moves blocks between volumes. Readers go on while a block is copied; writers of a written block wait.
+ * Moves blocks between volumes. Readers go on while a block is copied; writers of a written block wait. The index
+ * records each copy's role (enum block_role), which decides after a crash:
  *
  *      step                          source        target       after a crash
  *      1. copy, sync the target      HOME          ARRIVING     the source counts, the copy is dropped
- *      2. close the route; is the source as it was?
+ *      2. keep all users out; is the source as it was?
  *      3. sync the source            LEFT          ARRIVING     the copy counts
- *      4. open the route             LEFT          HOME
+ *      4. let users in again         LEFT          HOME
  *      5. drop the source            -             HOME
  *
- * So at no time can two copies count, and the one that counts is whole. A client of this host may be reading the source by descriptor
- * at step 4, so step 5 waits until the file is no longer exported, or for LEFT_GRACE_S.
+ * So at no time can two copies count, and the one that counts is whole. A client of this host may be reading the source
+ * by descriptor at step 4, so step 5 waits until the file is no longer exported, or for LEFT_GRACE_S.
  *
  * A clean block needs no roles, because either copy is right. It stays while its file is exported.
  */
@@ -26,7 +27,7 @@
 #define WAIT_MS        100 /* how long a move waits for the users of a block */
 #define URGENT_WAIT_MS 2000
 #define LEFT_GRACE_S   60
-#define FULL_NS        NS_PER_S /* time until the next count of what a volume cannot evict */
+#define FULL_NS        NS_PER_S /* how long a full volume is avoided: until its unevictable data is counted again */
 #define SPILL_MARGIN   (2ull * BLOCK_CHUNK_BYTES)
 #define PAGE           64
 
@@ -35,7 +36,7 @@ struct step {
     struct worker_route *route; /* NULL: this move has ended */
     struct block_copy_plan plan;
     bool written;
-    bool touched; /* the target may have a copy or a role */
+    bool touched; /* the target may have a copy of the block, or an index row about the move */
 };
 
 static uint32_t wait_ms(const struct step *s)
@@ -92,7 +93,8 @@ static int copy(struct volume *from, struct step *s)
     if (r < 0)
         return r;
     s->written = block_copy_is_written(&s->plan);
-    /* The block's writing row, which records the power cut, would not move along. */
+    /* Do not move a block of a file that was being written at a power cut: the index row that records this would stay
+     * behind. */
     if (block_interrupted_has(from->store, m->inode))
         return -CV_BUSY;
     r = check_not_exported(from, s) ?: clear_target(s);
@@ -174,7 +176,7 @@ void volume_move(struct volume *from, struct volume_move *moves, unsigned count)
         r = r ?: sync_target(steps, count, to);
     for (struct step *s = steps; s < end; s++) {
         int e = s->route ? r ?: release_source(from, s) : 0;
-        /* If the source has failed, nobody knows whether the block has left it. */
+        /* If the source has failed, keep the target's copy: nobody knows whether the source has recorded the move. */
         s->touched &= !s->written || !block_store_failed(from->store);
         if (e < 0)
             abandon(s, e);
@@ -193,7 +195,8 @@ void volume_move(struct volume *from, struct volume_move *moves, unsigned count)
             drop_source(from, s);
 }
 
-/* Finish or undo one interrupted move. Taking the route settles a copy that was arriving. */
+/* Finish or undo one interrupted move. Looking up the block's volume (its route) already keeps or drops an arriving
+ * copy, so this only drops a copy that is not the valid one. */
 static void tidy_one(struct volume *vol, const struct block_moving *b)
 {
     const struct rec_block block = {.inode = b->inode, .index = b->index};
@@ -209,7 +212,7 @@ static void tidy_one(struct volume *vol, const struct block_moving *b)
     route_end_move(route->route, NULL);
 }
 
-/* Returns 1 if there was nothing to tidy. */
+/* Finish or undo all interrupted moves of a volume. Returns 1 if there were none. */
 static int tidy_work(struct worker_volumes *v, void *slot)
 {
     struct volume *vol = &v->volumes[*(ptrdiff_t *)slot];

@@ -98,8 +98,9 @@ static bool meets(struct volume *vol, const struct volume_wish *w, enum need nee
            w->bytes + (need == NEED_AMPLE ? volume_capacity(vol) / 100 * (100 - VOLUME_HIGH_LEVEL) : 0);
 }
 
-/* Choose the volume for a block within one tier. The volumes of a tier share a circle by their sizes. With n of them,
- * each n blocks of a file lie evenly around it, from a random start. So equal disks get one each. */
+/* Choose the volume for a block within one tier. Each volume gets an arc of a hash ring, in proportion to its size.
+ * With n volumes, every n blocks of a file lie evenly around the ring, from a hashed start. So equal disks get one
+ * block each. */
 static struct volume *choose_in_tier(struct worker_volumes *v, const struct volume_wish *w, enum tier tier,
                                      enum need need)
 {
@@ -150,7 +151,7 @@ struct volume *volume_choose(struct worker_volumes *v, const struct volume_wish 
     return fastest(v, w, own, NEED_AMPLE) ?: fastest(v, w, tiers, NEED_AMPLE) ?: fastest(v, w, tiers, NEED_SOME);
 }
 
-/* A scan that finds every tier full passes through the slowest, and nothing is copied for it. */
+/* If every tier is full, fetched data goes to the slowest. So a large scan causes no moves between tiers. */
 struct volume *volume_place(struct worker_volumes *v, const struct volume_wish *w)
 {
     unsigned own = w->policy.cache.tiers ?: TIER_SET_DISKS;
@@ -185,10 +186,12 @@ static bool is_better(const struct copy *a, const struct copy *b)
         return x->role == BLOCK_HOME;
     if (x->written != y->written)
         return x->written;
-    /* Nobody waits for memory that has failed: the copy that was arriving on a disk has been written to since. */
+    /* Prefer a disk's copy to one in memory. The worker does not wait for a failed memory volume, so writes may have
+     * gone to the copy that was arriving on the disk. */
     if (x->written && (a->volume->tier == TIER_MEM) != (b->volume->tier == TIER_MEM))
         return b->volume->tier == TIER_MEM;
-    /* A write without a response was repeated elsewhere while the first volume was away. The writer stayed there. */
+    /* Prefer the longer copy. A write without a response was repeated on another volume while the first was away, and
+     * the later writes went there too. */
     if (x->written && x->length != y->length)
         return x->length > y->length;
     if (x->written && x->bundled != y->bundled)
@@ -201,12 +204,14 @@ static bool counts(const struct copy *c)
     return c->found.known && c->found.role != BLOCK_LEFT && (c->found.written || !c->volume->abandoned);
 }
 
-/* Finish or undo an interrupted move. Other copies that lost are left to eviction and to the sweep. */
-static int settle(const struct copy *copies, unsigned count, const struct copy *winner, uint64_t inode, uint32_t index)
+/* Finish or undo an interrupted move: an arriving copy becomes the valid one if it is the winner, and is dropped
+ * otherwise. Other invalid copies are left to eviction and to the sweep. */
+static int resolve_move(const struct copy *copies, unsigned count, const struct copy *winner, uint64_t inode,
+                        uint32_t index)
 {
     for (const struct copy *c = copies; c < copies + count; c++) {
         int r = 0;
-        if (c->found.role == BLOCK_ARRIVING) /* a copy that lost must be gone on disk before the winner changes */
+        if (c->found.role == BLOCK_ARRIVING) /* an invalid copy must be gone on disk before the valid one changes */
             r = c == winner ? block_move_set_role(c->volume->store, inode, index, BLOCK_HOME)
                             : block_move_drop(c->volume->store, inode, index, true) ?: block_store_sync_index(c->volume->store);
         if (r < 0)
@@ -244,12 +249,12 @@ int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool t
             best = c;
     }
     bool undecided =
-        /* The arriving copy's source may be the missing volume. */
+        /* An arriving copy may be invalid, if its source is a missing volume. */
         best && best->found.role == BLOCK_ARRIVING && v->missing;
     if (r == 0 && undecided)
         r = -CV_DATA_DAMAGED;
     if (r == 0 && tidy)
-        r = settle(copies, count, best, inode, index);
+        r = resolve_move(copies, count, best, inode, index);
     for (const struct copy *c = copies; c < copies + count; c++)
         if (r < 0 || c != best)
             volume_unhold(c->volume);

@@ -2,17 +2,18 @@
 /*
  * Finds failed disks. An unplugged or unmounted disk gives no error while its files are open and nobody writes. A disk
  * that hangs gives none at all. So a thread of each volume reads its file 'identity' from the disk once a second,
- * writes a page, and watches the probes of the others.
+ * writes a page, and watches the same test (the probe) of the other volumes.
  *
- * A volume hangs if another one responds, during a single probe of its own, as often as worker.disk_timeout_ms has
- * seconds. No clock is involved, so a host that was suspended, or a controller that stalls all disks, fails none.
+ * A volume counts as hung if one of its probes lasts while another volume completes a probe for each second of
+ * worker.disk_timeout_ms. No clock is involved, so a host that was suspended, or a controller that stalls all disks,
+ * fails none.
  *
- * Fetched data that was being written to a hung disk stays in memory, up to 3 MiB for each range. It is fetched again for
- * another volume.
+ * Fetched data that was being written to a hung disk stays in memory, up to 3 MiB for each range. It is fetched again
+ * for another volume.
  *
- * Blocks that were being moved or looked up on a hung disk keep waiting for it, and so does stopping. If the cluster is opened or closed while
- * the disk that stores that state hangs in service, the watchdog aborts the worker. If no disk is left for a hung write, heartbeats stop and
- * /healthz gives 503.
+ * Blocks that were being moved or looked up on a hung disk keep waiting for it, and so does stopping. If the cluster is
+ * opened or closed while the disk that stores that state hangs in service, the watchdog aborts the worker. If no disk
+ * is left for a hung write, heartbeats stop and /healthz gives 503.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -36,14 +37,14 @@ struct volume_probe {
     struct thread thread;
 };
 
-/* Returns false when it is time to stop. */
+/* Sleep until the next test of the disk. Returns false when the thread must stop. */
 static bool rest(struct volume_probe *p)
 {
     return thread_sleep(&p->thread, clock_ns() + p->volume->all->probe_ms * NS_PER_MS);
 }
 
 /* Read the file `identity` from the disk. Errors: -ENOENT, -ENOTDIR the disk was unmounted, or the directory is gone;
- * those that condemn the disk. */
+ * those that mean a failed disk (base/disk_error.h). */
 static int read_identity(struct volume *vol)
 {
     char path[WORKER_PATH_MAX + 16];
@@ -58,7 +59,8 @@ static int read_identity(struct volume *vol)
     return (fd < 0 || read(fd, page, sizeof(page)) < 0) && disk_error_condemns(-errno) ? -errno : 0;
 }
 
-/* Write one page to the disk. A full disk has not failed, nor has a file system without O_TMPFILE. */
+/* Write one page to the disk. Returns only errors that mean a failed disk: a full disk is fine, and so is a file system
+ * without O_TMPFILE. */
 static int write_page(struct volume *vol, int *fd)
 {
     char path[WORKER_PATH_MAX];
@@ -69,7 +71,7 @@ static int write_page(struct volume *vol, int *fd)
     return disk_error_condemns(r) ? r : 0;
 }
 
-/* Returns whether the disk has responded without an error. */
+/* Test the disk with a read and a write, and fail its store after an error. Returns whether the test has passed. */
 static bool probe(struct volume_probe *p)
 {
     struct volume *vol = p->volume;
@@ -116,7 +118,8 @@ bool volume_is_responsive(struct volume *vol)
     return volume_work(vol, probe_disk_work, NULL, 0) != -CV_STOPPING;
 }
 
-/* Memory does not hang, and says nothing about a controller. */
+/* Only disks take part in detecting hangs. Memory does not hang, and its responses do not show that the disk controller
+ * works. */
 static bool is_disk(const struct volume *vol)
 {
     return vol->tier != TIER_MEM;

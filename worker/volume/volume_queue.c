@@ -8,7 +8,8 @@
 #include "base/log.h"
 #include "worker/volume/volume.h"
 
-#define LEAVE_PROBES 3 /* after the timeout, a disk that has a neighbour leaves service within so many probes */
+/* After the timeout, a hung disk that is not the only one leaves service within this many disk tests. */
+#define LEAVE_PROBES 3
 
 static void run(struct io_task *queued)
 {
@@ -82,18 +83,19 @@ bool disk_task_moves(struct disk_task *t, const struct worker_route *route)
 
 struct review {
     uint64_t now_ns, patience_ns, timeout_ns;
-    bool is_troubled; /* a failed volume still has users, and any task may wait for what they hold */
+    bool is_troubled; /* a failed volume still has users, and any task may be waiting for their locks */
     bool is_stalled;
 };
 
-/* Returns whether the volume has left service. No probe watches a volume that is being erased. */
+/* Returns whether the volume has left service. A volume that is being erased counts too, because no disk test would
+ * notice if it hung. */
 static bool is_away(const struct volume *vol)
 {
     return vol->state == VOLUME_FAILED || vol->erasing;
 }
 
-/* Check whether a task is stuck. After a failure a task still has the time between two probes. Returns whether its
- * thread is to be replaced. */
+/* Check whether a task is stuck, and notify its owner if so. After a volume's failure, a task gets one interval of the
+ * disk tests to end. Returns whether the task's thread is to be replaced. */
 static bool review_task(struct io_task *queued, void *arg)
 {
     struct disk_task *t = container_of(queued, struct disk_task, queued);

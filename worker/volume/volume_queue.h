@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Each volume has one queue for the calls that wait for its disk, with worker.disk_threads threads. So a slow disk delays only its own
- * work. One more queue is shared: it has the work that finds a block's volume, or reaches all volumes.
+ * The thread queues that run a worker's blocking disk calls. Each volume has one queue, with worker.disk_threads
+ * threads. So a slow disk delays only its own work. One more queue is shared: it has the work that finds a block's
+ * volume, or reaches all volumes.
  *
- * A call on a disk that hangs cannot be ended. When that volume has left service, the queues replace the threads that are stuck, and
- * notify the owners of their tasks.
+ * A call on a disk that hangs cannot be ended. When that volume has left service, the queues replace the threads that
+ * are stuck, and notify the owners of their tasks.
  */
 #pragma once
 
@@ -36,6 +37,7 @@ struct disk_task {
  * worker_volumes_start() and _stop(). */
 void disk_task_start(struct disk_task *t, struct worker_volumes *v, const struct worker_route *route);
 
-/* For work that has found its route. If this returns true, the work returns at once, and runs again in the queue of that volume. A task
- * whose stuck() has run ends with -CV_STOPPING instead. */
+/* Call it from work that has found the block's volume (its route). If it returns true, the task is in the wrong queue:
+ * the work must return at once, and runs again in that volume's queue. A task whose stuck() has run ends with
+ * -CV_STOPPING instead. */
 bool disk_task_moves(struct disk_task *t, const struct worker_route *route);

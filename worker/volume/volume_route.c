@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of routes. A route leads from a block to its volume. All threads that work on a block share its route, so
- * they agree on the volume, also before the block exists. A route that nobody uses is remembered, and counts as long as
- * its store still has the block in memory.
+ * Keeps the table of routes, which say which of the worker's volumes has a block. All threads that work on a block
+ * share its route, so they agree on the volume, even before the block exists. A route that nobody uses stays cached,
+ * and is valid as long as its store still has the block in memory.
  */
 #include <errno.h>
 #include <unistd.h>
@@ -78,7 +78,7 @@ static struct route *route_new(struct route_shard *s, const struct requester *a)
     return r;
 }
 
-/* Add a user to the route. For the route's first user, the caller must have a hold of the volume, which the route takes
+/* Add a user to the route. For the first user, the caller must have a reference to the volume, which the route takes
  * over. */
 static struct worker_route *join(struct route_shard *s, struct route *r, const struct requester *a)
 {
@@ -109,7 +109,7 @@ static void leave(struct route_shard *s, struct route *r, bool writes)
         unlist(s, list_entry(s->idle.next, struct route, idle));
 }
 
-/* Returns false when the time is over. */
+/* Wait for a change of the shard. Returns false when the time is over. */
 static bool wait_until(struct route_shard *s, uint64_t until_ns)
 {
     return thread_cond_wait(&s->changed, &s->lock, until_ns);
@@ -141,7 +141,8 @@ static bool suits(struct requester *a, struct route *r)
     return r->written || volume_takes_written(r->volume, &wish_of(a)->policy);
 }
 
-/* Returns whether an idle route still leads to the block. If so, its volume is held. */
+/* Returns whether the volume of a cached, unused route still has the block. If so, the caller gets a reference to the
+ * volume. */
 static bool revive(const struct requester *a, struct route *r)
 {
     struct block_presence p;
@@ -156,7 +157,8 @@ static bool revive(const struct requester *a, struct route *r)
     return there;
 }
 
-/* Drop a leftover copy of the block. A copy that has moved away from the volume must not come to life again. */
+/* Before a block is placed on this volume, drop an old copy there that has moved away, so that it cannot become valid
+ * again. */
 static int clear_leftover(struct volume *vol, const struct requester *a)
 {
     struct block_found found;
@@ -166,7 +168,8 @@ static int clear_leftover(struct volume *vol, const struct requester *a)
     return r < 0 && volume_is_out(vol) ? -CV_BUSY : r;
 }
 
-/* Get the volume that has the block, if it is suitable, or else a new one; held. BLOCKING. */
+/* Get a reference to the volume that has the block, if that suits the request, or else to a newly chosen volume.
+ * BLOCKING. */
 static int find_or_place(struct requester *a, struct volume **ret, bool *ret_written)
 {
     struct volume *has cleanup(volume_unholdp) = NULL;
@@ -193,7 +196,8 @@ static int find_or_place(struct requester *a, struct volume **ret, bool *ret_wri
     return r;
 }
 
-/* Make the route of a block that has none. The lock is released meanwhile. */
+/* Find the volume of a block that is not in the table, and add its route. The shard's lock is released during the
+ * search. */
 static int find_route(struct route_shard *s, struct requester *a, struct worker_route **ret)
 {
     struct route *r = route_new(s, a);
@@ -218,9 +222,10 @@ static int find_route(struct route_shard *s, struct requester *a, struct worker_
     return 0;
 }
 
-/* Check that the route still leads to the best copy. The set of volumes has changed since the users of r came: a volume
- * that returned may have a better copy. The lock is released meanwhile. */
-static int review(struct route_shard *s, struct route *r, const struct requester *a)
+/* Check that a route in use still leads to the block's best copy, after the set of volumes has changed: a volume that
+ * returned may have a better one. If so, new users wait until the present ones have gone. The shard's lock is released
+ * during the search. */
+static int recheck_route(struct route_shard *s, struct route *r, const struct requester *a)
 {
     struct volume *has cleanup(volume_unholdp) = NULL;
     struct block_found found;
@@ -259,7 +264,8 @@ static bool take_lone(struct route_shard *s, const struct requester *a, struct w
     return true;
 }
 
-/* Returns 0; -EAGAIN retry; -EINPROGRESS wait for a change; or an error. */
+/* Try once to take the block's route. Returns 0; -EAGAIN retry; -EINPROGRESS wait for a change of the shard; or an
+ * error. */
 static int try_take(struct route_shard *s, struct requester *a, bool may_block, struct worker_route **ret)
 {
     struct route *r = route_find(s, a->block->inode, a->block->index);
@@ -278,7 +284,7 @@ static int try_take(struct route_shard *s, struct requester *a, bool may_block, 
         if (r->access_mode != ROUTE_ACCESS_OPEN && (writes || r->access_mode != ROUTE_ACCESS_NO_WRITERS))
             return -EINPROGRESS;
         if (r->generation != a->v->generation && !r->moving)
-            return may_block ? review(s, r, a) ?: -EAGAIN : -CV_NOT_PREPARED;
+            return may_block ? recheck_route(s, r, a) ?: -EAGAIN : -CV_NOT_PREPARED;
         if (!suits(a, r)) {
             r->access_mode = r->moving ? r->access_mode : ROUTE_ACCESS_DRAINING;
             return -EINPROGRESS;
@@ -288,7 +294,8 @@ static int try_take(struct route_shard *s, struct requester *a, bool may_block, 
     return 0;
 }
 
-/* If a failed volume may have had the block, an error is better than the bucket's older bytes, or zeros. */
+/* Returns -CV_DATA_DAMAGED if the block is not here and a failed volume may have had its written data. That is better
+ * than serving the bucket's older bytes, or zeros. */
 static int check_not_lost(const struct requester *a, const struct worker_route *route, bool may_block)
 {
     const struct rec_block *b = a->block;
@@ -330,7 +337,7 @@ int worker_route_take_in(struct worker_volumes *v, const struct rec_block *b, en
     if (r < 0)
         return r == -EINPROGRESS ? -CV_NOT_PREPARED : r;
     r = check_not_lost(&a, route, may_block);
-    /* A volume that has returned during the search may have the block. */
+    /* Retry if the set of volumes changed during the search: a volume that has returned may have the written block. */
     if (a.wish.written && generation != v->generation)
         r = may_block ? -CV_BUSY : -CV_NOT_PREPARED;
     if (r < 0)
@@ -399,7 +406,8 @@ uint64_t worker_route_wrote(struct worker_route *r, uint64_t bytes)
 {
     struct volume *vol = r->route->volume;
     uint64_t boot =
-        /* Read the boot first: a volume's failure after the next line changes it. */
+        /* Read the boot id before checking the volume: a later failure then changes the id, which the writer
+         * notices. */
         worker_volumes_boot(vol->all, r->route->inode);
     vol->taken_bytes += bytes;
     return volume_is_out(vol) ? vol->all->boot ^ 2 : boot;
@@ -451,7 +459,8 @@ void route_end_move(struct route *r, struct volume *to)
 
 /* ---- lifetime ---- */
 
-/* A route is useful while its block is in memory. The routes get about a quarter as much memory as the blocks. */
+/* A cached route is useful only while its block is in memory. So the routes get a quarter as much memory as the
+ * blocks. */
 int volume_routes_init(struct worker_volumes *v)
 {
     const uint64_t state_bytes = max(v->o.options->state_bytes, host_defaults()->worker_state_bytes);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps scratch space that evicts within a volume's part of its limit. The leader counts only what files with names
- * have committed. A volume also holds what is being written, and deleted files until a heartbeat reports them. Both
- * grow with the rate of writing. So beyond its part, the scratch space may take only free space, and then writes wait.
+ * Throttles writers of scratch space with --evict, so that it stays within this volume's part of the limit. The leader
+ * counts only the committed bytes of files that have names. A volume also holds what is being written, and deleted
+ * files until a heartbeat reports them. Both grow with the rate of writing. So beyond its part, the scratch space may
+ * take only free space, and then writes wait.
  *
  * It can happen that nothing is about to be deleted: the files are open, or the other workers hold less than their
  * parts. Writers must not fail for that. So the part grows by a quarter each time that they have waited in vain, and

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The set of volumes as any thread sees it: holding one, taking a failed one out, what it has lost, and the policies of attachments.
+ * The functions of the set of volumes that any thread may call. They count references to a volume, take a failed one
+ * out of service, record what it has lost, and look up the policies of attachments.
  *
- * When a volume fails, block_sync fails for the inodes whose written blocks that volume had in memory. If that list may be incomplete, it
- * fails for every unsynced inode of the worker. That is so if an unsynced or open block has left memory, if the worker started less than a
- * second ago, or if it has forgotten old failures to bound the list.
+ * When a volume fails, block_sync fails for the inodes whose written blocks that volume had in memory. If that list may
+ * be incomplete, it fails for every unsynced inode of the worker. That is so if an unsynced or open block has left
+ * memory, if the worker started less than a second ago, or if it has forgotten old failures to bound the list.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -21,7 +22,8 @@
 
 /* ---- states; lock held ---- */
 
-/* The order matters: a thread that finds a volume failed must also find it counted in `missing`. */
+/* Change a volume's state, and update the set's summary fields. The order of the assignments matters: a thread that
+ * sees the volume as failed must also see it counted in `missing`. */
 static void set_state(struct volume *vol, enum volume_state state)
 {
     struct worker_volumes *v = vol->all;
@@ -39,7 +41,7 @@ static void set_state(struct volume *vol, enum volume_state state)
     vol->has_served |= joins;
     if (missing || tiers & TIER_SET_DISKS)
         v->had_disk = true;
-    v->plain = false; /* the service thread checks again */
+    v->plain = false; /* the service thread sets it again if it still holds */
     if (joins)
         v->lone = lone;
     else
@@ -104,7 +106,8 @@ static void note_loss(void *arg, uint64_t inode, uint32_t index, uint64_t epoch,
         v->lost_all = v->failures;
 }
 
-/* Once the list is long, it keeps as many failures as there are volumes: all of them may fail together. Lock held. */
+/* If the list of lost blocks is too long, drop those of old volume failures, which then count for every inode. It keeps
+ * as many failures as there are volumes, since all may fail together. Lock held. */
 static void forget_old_losses(struct worker_volumes *v)
 {
     struct volume_loss *all = (void *)v->losses.p;
@@ -125,7 +128,8 @@ static int compare_losses(const void *a, const void *b)
     return (x->inode > y->inode) - (x->inode < y->inode);
 }
 
-/* Returns whether another volume in service works. Lock held. A store in service is open. */
+/* Returns whether another volume is in service and has not failed. The caller holds the lock, which keeps the stores of
+ * volumes in service open. */
 static bool has_healthy_neighbour(const struct volume *vol)
 {
     volume_for_each (each, vol->all)
@@ -288,7 +292,8 @@ bool volume_policy_of(struct worker_volumes *v, uint32_t attachment, struct volu
     return found;
 }
 
-/* Ids of attachments only rise, so an unknown one below the last that was requested is detached. */
+/* Only an id above the last requested one causes a request. Ids of attachments only rise, so an unknown lower one is
+ * detached. */
 bool volume_policy_awaited(struct worker_volumes *v, uint32_t attachment)
 {
     if (!v->running || !v->o.unknown)

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Drops clean data of attachments that are above their cache share, or that nobody has read for their TTL. */
+/*
+ * Drops cached data of attachments that are above their share of the cache, and cached data that nobody has read within
+ * its attachment's TTL.
+ */
 #include <errno.h>
 
 #include "base/clock.h"
@@ -8,13 +11,14 @@
 
 #define PAGE         256
 #define EXPIRY_PAGES 16 /* pages of blocks that are checked for expiry each second */
-#define SLACK_PARTS  16 /* this part of a share is freed in addition, so that not every fetch has to trim */
-#define REST_PARTS   10 /* the rest between two walks is this part of the shortest TTL */
+#define SLACK_PARTS  16 /* a trim frees 1/16 of the share more than needed, so that not every fetch has to trim */
+#define REST_PARTS   10 /* the pause between two walks is 1/10 of the shortest TTL */
 #define REST_MAX_MS  3600000ull
 
 /* ---- shares ---- */
 
-/* ROUND_REST begins where the last walk ended. */
+/* The passes of a trim, each more aggressive. REST drops cold blocks from where the last walk ended, and COLD from the
+ * start. CLOSED also drops warm ones, and ALL also those that clients have open. */
 enum round { ROUND_REST, ROUND_COLD, ROUND_CLOSED, ROUND_ALL, ROUNDS };
 
 static uint64_t trim_one(struct volume *vol, const struct block_info *b, enum round round)
@@ -27,8 +31,8 @@ static uint64_t trim_one(struct volume *vol, const struct block_info *b, enum ro
     return block_store_drop_clean(vol->store, b->inode, b->index) == 0 ? use.bytes : 0;
 }
 
-/* Drop clean blocks until the attachment has at most `most` bytes. An exported file goes as a whole, so the store's own
- * sum decides. trim_lock held. */
+/* Drop clean blocks until the attachment has at most `most` bytes. The store's sum is read again after each drop,
+ * because a file that clients have open is dropped as a whole. trim_lock held. */
 static int trim_to(struct volume *vol, uint32_t attachment, uint64_t most)
 {
     struct block_info page[PAGE];
@@ -52,8 +56,8 @@ static int trim_to(struct volume *vol, uint32_t attachment, uint64_t most)
     return r;
 }
 
-/* Trim the attachment so that more bytes fit into its cache share. Errors: -CV_NO_SPACE so many more bytes do not fit
- * into the share. */
+/* Drop cached data of the attachment, so that `more` bytes fit into its share of the cache. Errors: -CV_NO_SPACE they
+ * do not fit. */
 static int keep_share(struct volume *vol, const struct volume_policy *p, uint64_t more)
 {
     struct block_store_status status;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A thread that serves all volumes gives its disk calls to their queues, and waits. If a task is stuck, the thread
- * continues without it. The task has a copy of its argument, so it may end at any later time.
+ * Runs disk calls for threads that serve all volumes, so that one hung disk cannot block them. The thread gives the
+ * call to a disk queue, and waits. If the task is stuck, the thread continues without it. The task has a copy of its
+ * argument, so it may end at any later time.
  */
 #include <errno.h>
 #include <stddef.h>
@@ -63,7 +64,7 @@ bool volume_work_is_given_up(void)
     return current && current->task.is_stuck;
 }
 
-/* Returns false if the work was given up. */
+/* Run the work in a disk queue, and wait. Returns false if it is stuck, and so was abandoned. */
 static bool try_work(struct worker_volumes *v, struct volume *vol, const struct work *what, void *arg, size_t size,
                      int *ret)
 {
@@ -76,7 +77,7 @@ static bool try_work(struct worker_volumes *v, struct volume *vol, const struct 
     if (size)
         memcpy(w->arg, arg, size);
     if (vol)
-        vol->users++; /* the work may outlive the caller's hold */
+        vol->users++; /* the work needs its own reference, since it may outlive the caller's */
     volume_queue_push(&w->task, v, vol);
     while (sem_wait(&w->over) < 0)
         ;

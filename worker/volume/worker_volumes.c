@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opens the volumes, and runs the service thread: each second it tends the set, moves blocks and trims. */
+/*
+ * Opens a worker's volumes, and runs their service thread. Each second, that thread closes failed volumes and retries
+ * them, moves blocks between volumes, and enforces cache shares and TTLs.
+ */
 #include "worker/volume/worker_volumes.h"
 
 #include <errno.h>
@@ -39,7 +42,8 @@ static uint32_t count_of(const struct buf *dirs)
 
 /* ---- the service thread ---- */
 
-/* Note whether the set is plain: one volume, and no unfinished move. Only then may a route skip the lookup. */
+/* Set `plain` if there is only one volume and no unfinished move. Only then may a request skip the search for its
+ * block's volume. */
 static void note_plain(struct worker_volumes *v, uint32_t generation)
 {
     uint32_t count = 0;
@@ -50,7 +54,7 @@ static void note_plain(struct worker_volumes *v, uint32_t generation)
     pthread_mutex_unlock(&v->lock);
 }
 
-static void tidy(struct worker_volumes *v)
+static void finish_interrupted_moves(struct worker_volumes *v)
 {
     uint32_t generation = v->generation;
     bool done = true;
@@ -127,7 +131,7 @@ static uint64_t serve(struct worker_volumes *v)
         volume_members_apply(v, dirs_of(&dirs), count_of(&dirs));
     volume_members_tend(v);
     tick_curve(v);
-    tidy(v);
+    finish_interrupted_moves(v);
     const uint64_t began_ns = clock_ns();
     const bool gathers = volume_gather(v);
     if (balance(v) || gathers)
@@ -192,7 +196,7 @@ int worker_volumes_open(const struct worker_volumes_options *o, struct worker_vo
     }
     v->o.origin = NULL; /* the caller lent the string only for this call */
     if (v->lone)
-        tidy(v);
+        finish_interrupted_moves(v);
     *ret = v;
     return 0;
 }
@@ -289,7 +293,7 @@ static int size_work(struct volume *vol, void *fs)
     return statvfs(vol->path, fs) < 0 ? -errno : 0;
 }
 
-/* Each volume gets its part of cache_bytes. */
+/* cache_bytes is divided among the volumes in proportion to their sizes, and each part must fit its volume. */
 int worker_volumes_fit(struct worker_volumes *v, uint64_t cache_bytes, char *why, size_t why_size)
 {
     uint64_t sum = 0, least = 0, most = UINT64_MAX;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The volumes of a worker. A volume is one data directory with a block store of its own.
+ * Spreads a worker's blocks over its volumes, and handles disks that fail. A volume is one data directory with a block
+ * store of its own.
  *
  *            requests, fills, jobs, write-back
  *                           |
@@ -8,8 +9,9 @@
  *                    /      |      \
  *          block_store block_store block_store
  *
- * Work on one block takes its *route*, calls the block store that the route names, and releases the route. The block stays in that
- * store meanwhile. Work on an inode, or on everything, goes through the functions below, which reach every volume.
+ * Work on one block takes its *route*, calls the block store that the route names, and releases the route. The block
+ * stays in that store meanwhile. Work on an inode, or on everything, goes through the functions below, which reach
+ * every volume.
  *
  * Any thread. BLOCKING as in block_store.h.
  */
@@ -28,8 +30,9 @@ struct worker_route;
 struct worker_volumes_options {
     const struct worker_options *options; /* borrowed */
     const char *origin;                   /* where worker.dirs was set, for messages; may be NULL */
-    /* Both may be NULL, and run between start and stop. changed: a volume has come or gone; on a thread of the volumes.
-     * unknown: a block of an attachment has come that worker_volumes_set_policies() did not name; on any thread. */
+    /* Both callbacks may be NULL, and run only between start and stop. changed() runs on a thread of this module when a
+     * volume has come or gone. unknown() runs on any thread when a request names an attachment for which
+     * worker_volumes_set_policies() gave no policy. */
     void (*changed)(void *arg);
     void (*unknown)(void *arg);
     void *arg;
@@ -46,8 +49,8 @@ struct worker_volumes *worker_volumes_free(struct worker_volumes *v); /* all rou
 int worker_volumes_start(struct worker_volumes *v);
 void worker_volumes_stop(struct worker_volumes *v);
 
-/* worker.dirs was read again. New directories join, others are emptied and leave, failed ones are tried at once; all that soon after
- * this returns. Logs. BLOCKING. Errors: as worker_volumes_open(); then nothing changes. */
+/* Apply a new value of worker.dirs. Soon after this returns, new directories join, those no longer named are emptied
+ * and leave, and failed ones are retried. Logs. BLOCKING. Errors: as worker_volumes_open(); then nothing changes. */
 int worker_volumes_set_dirs(struct worker_volumes *v, const struct option_list *dirs, const char *origin);
 
 struct volume_policy {
@@ -75,7 +78,7 @@ void worker_volumes_reload(struct worker_volumes *v);
 /* Could the volumes have this worker.cache_bytes? Returns 0, or -CV_CONFIG_BAD with the reason in why. */
 int worker_volumes_fit(struct worker_volumes *v, uint64_t cache_bytes, char *why, size_t why_size);
 
-/* ---- for threads that serve all volumes: a disk that hangs must not keep them ---- */
+/* ---- for threads that serve all volumes, which a hung disk must not block ---- */
 
 /* Run work on a disk thread, with a copy of the size bytes at arg, and copy them back. If a volume leaves service and the work does not
  * end, it runs again from the start, while the first run may go on at any time. So it must bear repeating, and must not reach the caller's
@@ -86,12 +89,13 @@ int worker_volumes_work(struct worker_volumes *v, int (*work)(struct worker_volu
 /* Run worker_volumes_list() through worker_volumes_work(). */
 int worker_volumes_walk(struct worker_volumes *v, struct block_cursor *cursor, struct block_info *out, int max);
 
-/* Replace a small file in the home through worker_volumes_work(); name is a literal. BLOCKING. Errors: -CV_STOPPING the
- * home has left service. */
+/* Replace a small file in the directory of the worker's own files (the home), on a disk thread. name is a string
+ * literal. BLOCKING. Errors: -CV_STOPPING that volume has left service. */
 int worker_volumes_write_home(struct worker_volumes *v, const char *name, const void *p, size_t n);
 
-/* Run work that uses only the home on a disk thread, once. arg must live until worker_volumes_stop(). BLOCKING.
- * Errors: those of work; -CV_STOPPING the home has left service, and the work may go on at any time. */
+/* Run work on a disk thread, once. It may use only the directory of the worker's own files (the home). arg must live
+ * until worker_volumes_stop(). BLOCKING. Errors: those of work; -CV_STOPPING that volume has left service, and the work
+ * may go on at any time. */
 int worker_volumes_work_at_home(struct worker_volumes *v, int (*work)(void *arg), void *arg);
 
 /* Does a disk hang that cannot leave service, because no other one responds? Fast. */
@@ -133,43 +137,45 @@ uint64_t worker_volumes_misplaced_bytes(struct worker_volumes *v);
 /* Returns whether the route's volume has left service. Then the same work may succeed on a new route. */
 bool worker_route_failed(const struct worker_route *r);
 
-/* Written blocks may move to another volume, so their descriptors go only to clients that follow them. */
+/* Returns whether the block may move to another volume. If so, only clients that can follow a move may get a descriptor
+ * of a written block. */
 bool worker_route_may_move(const struct worker_route *r);
 
-/* Note that a write has found its volume full: new blocks go elsewhere for a moment. Then release the route, and
- * worker_volumes_spill(). */
+/* Note that a write has found its volume full, so that new blocks go elsewhere for a moment. Next, release the route
+ * and call worker_volumes_spill(). */
 void worker_route_full(struct worker_route *r);
 
 /* Count bytes that were written or allocated. Returns worker_volumes_boot() as of these bytes. */
 uint64_t worker_route_wrote(struct worker_route *r, uint64_t bytes);
 
-/* So many bytes of a clean block are about to be fetched: keep its attachment within its cache share. BLOCKING.
- * Errors: -CV_NO_SPACE they must not be cached. */
+/* Call it before fetching so many bytes into the cache. It evicts what is needed to keep the attachment within its
+ * share of the cache. BLOCKING. Errors: -CV_NO_SPACE the bytes must not be cached. */
 int worker_route_admit(struct worker_route *r, uint32_t attachment, uint64_t bytes);
 bool worker_route_admits_all(const struct worker_route *r); /* true: worker_route_admit() is not needed. Fast */
-/* So many bytes are about to be written: keep scratch space that evicts from displacing other data. BLOCKING.
- * Errors: -CV_BUSY files have to be deleted first. */
+/* Call it before writing so many bytes. It keeps scratch space with --evict from displacing other data. BLOCKING.
+ * Errors: -CV_BUSY wait until files have been deleted. */
 int worker_route_admit_write(struct worker_route *r, uint32_t attachment, uint64_t bytes);
 
 struct worker_route *worker_route_release(struct worker_route *r); /* NULL is fine, and returned */
 DEFINE_CLEANUP(struct worker_route *, worker_route_release)
 
-/* A write has found the block's volume full: have the next route lead to one with free space. The caller holds no
- * route. BLOCKING. Errors: -CV_NO_SPACE there is none; -CV_BUSY. */
+/* After a write has found the block's volume full, move a written block to a volume with free space, or check that a
+ * new block can go to one. The caller holds no route. BLOCKING. Errors: -CV_NO_SPACE there is no such volume;
+ * -CV_BUSY. */
 int worker_volumes_spill(struct worker_volumes *v, const struct rec_block *b, uint32_t bytes);
 
 /* Move the block to one of these tiers, unless it is there or the worker has none. The caller holds no route. BLOCKING.
  * Errors: -CV_BUSY; -CV_NO_SPACE. */
 int worker_volumes_bring(struct worker_volumes *v, const struct rec_block *b, unsigned tiers);
 
-/* Bring the clean file of this first block into one volume, in the background. Fast. */
+/* Move all blocks of a cached file into the volume of this first block, in the background. Fast. */
 void worker_volumes_gather(struct worker_volumes *v, const struct rec_block *first);
 
 /* ---- an inode, or a block wherever it is: as the functions of block_store.h with these names; all BLOCKING ---- */
 
 int worker_volumes_write_sync(struct worker_volumes *v, uint64_t inode);
-/* block_write_confirm() in the block's volume. boot: of the first write, or 0. Errors: -CV_WRITES_LOST the boot has
- * changed. */
+/* Sync the inode in all volumes, and check that none of its writes were lost. boot: the boot id of the first write, or
+ * 0. Errors: -CV_WRITES_LOST the boot id has changed. */
 int worker_volumes_confirm(struct worker_volumes *v, uint64_t inode, uint64_t boot);
 int worker_volumes_remove(struct worker_volumes *v, uint64_t inode, enum block_remove_what what);
 int worker_volumes_truncate(struct worker_volumes *v, uint64_t inode, uint64_t size, uint64_t epoch);
@@ -181,7 +187,8 @@ int worker_volumes_give_up(struct worker_volumes *v, const struct block_key *key
 /* Returns an id of the memory that holds the inode's unsynced writes: it changes when they may be lost. Not 0. Fast. */
 uint64_t worker_volumes_boot(struct worker_volumes *v, uint64_t inode);
 
-/* How long the block was, under this epoch, in a volume that has failed; 0: not known. The volume may return with less. Fast. */
+/* Returns the length that the block had, under this epoch, when its volume failed; 0: not known. The volume may return
+ * with fewer bytes. Fast. */
 uint32_t worker_volumes_length_at_failure(struct worker_volumes *v, const struct rec_block *b);
 
 /* ---- everything ---- */
@@ -201,8 +208,8 @@ void worker_volumes_status(struct worker_volumes *v, struct block_store_status *
  * new, and misses what was pinned since. Fast. */
 uint64_t worker_volumes_free_space(struct worker_volumes *v);
 
-/* Bytes that are written and nowhere else, by the last count, without scratch space that evicts. Returns false while that is not known
- * yet. Fast. */
+/* Get the written bytes that are not uploaded, as of the last count, without scratch space that evicts. Returns false
+ * while that is not known yet. Fast. */
 bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret);
 /* The attachment that has the most written data that is not uploaded, on one volume. Fast. */
 uint32_t worker_volumes_fullest(struct worker_volumes *v);
@@ -213,7 +220,8 @@ void worker_volumes_describe(struct worker_volumes *v, void (*visit)(void *arg, 
 
 /* Rises when a volume fails, comes or goes. Fast. */
 uint64_t worker_volumes_changes(const struct worker_volumes *v);
-/* Is a disk out of service, and not given up? Then a block that is not found may come back with it. */
+/* Returns whether a disk has failed and is not given up. Then a block that is not found may come back with that
+ * disk. */
 bool worker_volumes_await_disk(const struct worker_volumes *v);
 
 /* The set of tiers that are in service. */
