@@ -65,7 +65,7 @@ struct worker {
     char socket[128], advertise[320];
 };
 
-/* ---- what there is to see --------------------------------------------------------------------------------------- */
+/* ---- gauges and status ---- */
 
 struct volume_gauges {
     struct worker_gauges *all;
@@ -76,7 +76,8 @@ static void add_volume_gauges(void *arg, const struct rec_volume *v)
 {
     struct volume_gauges *g = arg;
     char label[sizeof(g->all->volume_failed.items->label)];
-    uint32_t skipped = v->path.n - min(v->path.n, (uint32_t)sizeof(label) - 1); /* paths differ at their ends */
+    /* Keep the end of a long path, where paths differ. */
+    uint32_t skipped = v->path.n - min(v->path.n, (uint32_t)sizeof(label) - 1);
     snprintf(label, sizeof(label), "%.*s", (int)(v->path.n - skipped), v->path.p + skipped);
     bool failed = text_equal(v->state, TEXT(VOLUME_STATE_FAILED));
     gauge_family_add(&g->all->volume_failed, label, failed);
@@ -178,7 +179,8 @@ int worker_status_page(struct worker *w, struct buf *out)
 
 /* ---- opening ---------------------------------------------------------------------------------------------------- */
 
-/* Runs when a volume has come or gone. A volume that returns has missed removals. */
+/* Runs when a volume has come or gone. A volume that returns has missed removals, so this also requests a sweep of the
+ * stored blocks. */
 static void volumes_changed(void *arg)
 {
     struct worker *w = arg;
@@ -285,7 +287,7 @@ static void registered(void *arg, uint64_t map_version)
     struct worker *w = arg;
     fill_peers_note_version(w->core.peers, map_version);
     if (w->core.incarnation > 1 &&
-        w->core.checked < w->core.incarnation) /* restored rows may name blocks that have moved away */
+        w->core.checked < w->core.incarnation) /* restored masters may list replicas here that have moved away */
         worker_audit_request(w->audit);
     worker_periodic_registered(w->periodic);
     thread_wake(&worker_audit_thread(w->audit)->base);
@@ -513,7 +515,7 @@ struct worker *worker_free(struct worker *w)
     if (w->config.metrics)
         metrics_set_gauges(w->config.metrics, &worker_metric_set, NULL, NULL);
     if (w->background && !w->background_stopped && !w->background_running && w->master && w->core.fill) {
-        /* The loop was never started, but it has to run for its objects to end. */
+        /* Start the loop if it never ran, because its objects can only be stopped on it. */
         if (loop_start(w->background) == 0)
             w->background_running = true;
     }
@@ -572,7 +574,7 @@ const struct worker_core *worker_core_of(const struct worker *w)
     return &w->core;
 }
 
-/* ---- live options ----------------------------------------------------------------------------------------------- */
+/* ---- dynamic options ---- */
 
 void worker_reload(struct worker *w)
 {

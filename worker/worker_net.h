@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A network loop takes requests from its connections, and gives each to its handler. */
+/*
+ * Sets up one of the worker's network loops, which takes requests from its connections and gives each to its handler.
+ */
 #pragma once
 
 #include "worker/request/worker_request.h"

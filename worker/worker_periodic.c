@@ -18,14 +18,15 @@
 
 #define SESSIONS_EVERY 4   /* heartbeats between checks for ended sessions */
 #define SWEEP_EVERY    200 /* heartbeats between the ends and beginnings of sweeps */
-/* The most heartbeats until a sweep under a new leader, which lacks the former one's undelivered removals. */
+/* After a change of leader, sweep within this many heartbeats: the new leader lacks the removals that the former one
+ * had not delivered. */
 #define FAILOVER_REST  60
 #define SESSIONS_MAX   1024
 #define SHORT_BYTES    (128ull << 20) /* below this free space, or 1/SHORT_SHARE of the cache, writers may wait */
 #define SHORT_SHARE    16
-#define SPACE_REST     4 /* after a sweep for space, rest so many times its duration */
+#define SPACE_REST     4 /* after a sweep to free space, pause for this multiple of its duration */
 #define PAGE           SWEEP_PAGE_BLOCKS
-#define REQUEST_BLOCKS 32 /* a request uses up at least this many granted blocks */
+#define REQUEST_BLOCKS 32 /* a request counts as at least this many blocks of the leader's budget */
 #define NEVER          UINT32_MAX
 #define REQUEST_MS     10000
 
@@ -51,8 +52,8 @@ struct worker_periodic {
 
     struct worker_call blocks_call;
     struct io_op blocks_op;
-    /* A sweep of all blocks can take hours. So one of the written blocks, which finds those that are uploaded, moved or deleted,
-     * interrupts it. */
+    /* The two sweeps. A sweep of all blocks can take hours, so a sweep of only the written blocks interrupts it. That
+     * one finds the blocks that are uploaded, moved or deleted. */
     struct sweep all, written;
     struct sweep *current;          /* the sweep that the page belongs to */
     struct block_cursor page_start; /* the sweep's cursor before the page */
@@ -62,19 +63,20 @@ struct worker_periodic {
     int found;
     uint32_t dropped, given_up;
     bool requesting_blocks;
-    bool paced;            /* the leader grants the pages; an older one does not */
-    int64_t credit;        /* blocks that are granted and not checked yet */
+    bool paced;            /* the leader sets the pace of sweeps; an older leader does not */
+    int64_t credit;        /* blocks that the leader still lets this worker check */
     uint64_t requested_ns; /* when blocks_check was sent */
     uint32_t check_us;     /* the duration of the last check, for the next heartbeat */
     uint32_t sweeping_in;  /* the incarnation in which the sweep of all blocks began */
-    /* The incarnation in which this page began; a later one's verdicts would lack the lineages (block_lineage.h). */
+    /* The masters' incarnation when this page of blocks began. Masters of a later incarnation would judge the page
+     * without knowing which blocks were only repaired (block_lineage.h). */
     uint32_t page_in;
     bool hurries;          /* the sweep of all blocks searches for missed removals */
     bool missed;           /* the next sweep of all blocks will search for missed removals */
     uint32_t began_beat;   /* the heartbeat at which the sweep of written blocks began */
     uint32_t written_beat; /* when the next sweep of written blocks is due, or NEVER */
-    uint32_t space_beat;   /* a lack of space begins no sweep before this beat */
-    bool unfinished;       /* some verdict of the sweep could not be carried out */
+    uint32_t space_beat;   /* no sweep for lack of space begins before this heartbeat */
+    bool unfinished;       /* the sweep could not carry out one of the leader's decisions */
     bool swept;            /* all written blocks were swept once since the start */
 
     void (*stopped)(void *arg);
@@ -166,8 +168,9 @@ static void free_left_files(struct worker_periodic *c)
 
 static void next_page(struct worker_periodic *c);
 
-/* Returns whether a later incarnation has begun since all blocks were last checked. Blocks from the discarded log must
- * be found before anybody writes to them. The master holds back new grants until then, so the sweep does not pause. */
+/* Returns whether the masters were recovered (a new incarnation) since all blocks were last checked. Blocks from the
+ * discarded part of the log must be found before anybody writes to them. The master holds back new write grants until
+ * then, so the sweep does not pause. */
 static bool is_urgent(const struct worker_periodic *c)
 {
     return c->core->incarnation > 1 && c->core->checked < c->core->incarnation;
@@ -181,8 +184,9 @@ static void begin_sweep(struct worker_periodic *c)
     c->sweeping_in = c->core->incarnation;
 }
 
-/* Returns whether the worker is nearly full, and so must sweep its written blocks. Only the worker that uploads a file
- * learns at once that it is saved. No worker learns that its replica has moved, and a failover loses drops. */
+/* Returns whether the worker is nearly full, and so must sweep its written blocks for obsolete ones. Those exist
+ * because only the uploading worker learns at once that a file is saved, no worker learns that its replica has moved,
+ * and a failover loses removals. */
 static bool is_short_of_space(const struct worker_periodic *c)
 {
     struct block_store_status status;
@@ -207,7 +211,8 @@ static bool is_written_next(const struct worker_periodic *c)
     return c->written.running && !(c->all.running && is_urgent(c));
 }
 
-/* Returns whether the sweep may check its next page. Clients wait for an urgent sweep, so it needs no grant. */
+/* Returns whether the sweep may check its next page of blocks. Clients wait for the sweep after a recovery, so that one
+ * needs no budget from the leader. */
 static bool may_check(const struct worker_periodic *c)
 {
     return (c->all.running || c->written.running) && (!c->paced || c->credit > 0 || is_urgent(c));
@@ -231,7 +236,8 @@ static void page_over(struct worker_periodic *c, bool go_on)
         next_page(c);
 }
 
-/* The next heartbeat repeats the page. A long sweep would never end if each slow response restarted it. */
+/* Rewind the sweep, so that the next heartbeat repeats only this page. A long sweep would never end if each slow
+ * response restarted it. */
 static void repeat_page(struct worker_periodic *c)
 {
     c->current->cursor = c->page_start;
@@ -298,7 +304,8 @@ static int carry_out(struct worker_volumes *v, void *arg)
     return r;
 }
 
-/* Files may disappear while a worker is stopped, so its first sweep checks that each exists. */
+/* Report a written block that is lost or given up. Data files may disappear while a worker is stopped, so the first
+ * sweep also checks that each exists. */
 static void search_for_loss(struct worker_periodic *c, struct block_info *b, enum block_verdict verdict)
 {
     bool checks = verdict == BLOCK_KEEP && b->dirty && !c->swept;
@@ -426,7 +433,8 @@ static void on_offer_response(struct worker_call *call, int result, const struct
         request_verdicts(c);
 }
 
-/* Restored masters learn first which blocks were only repaired since the backup. They would give those up otherwise. */
+/* Before asking the leader about the page's blocks, tell it which ones a repair gave a new version without changing
+ * their content. Masters that were restored from a backup would otherwise discard those blocks. */
 static void offer_repaired(struct worker_periodic *c)
 {
     struct buf list cleanup(buf_fini) = {0};
@@ -469,7 +477,7 @@ static void next_page(struct worker_periodic *c)
     io_work(c->loop, &c->blocks_op, page_work, c, page_done);
 }
 
-/* ---- the beat --------------------------------------------------------------------------------------------------- */
+/* ---- heartbeats ---- */
 
 void worker_periodic_describe(struct worker_periodic *c, struct msg_worker_heartbeat *h)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The worker's periodic requests to the master. One finds the ended sessions that have our descriptors. The other finds
- * the blocks that nothing refers to, by a sweep over all stored blocks at the pace that the leader grants
- * (wire/sweep.h). Owner: the background loop.
+ * The worker's periodic requests to the master. One asks which of the sessions that hold our descriptors have ended.
+ * The other finds the blocks that no file refers to, by a sweep over all stored blocks at the pace that the leader
+ * grants (wire/sweep.h). Owner: the background loop.
  */
 #pragma once
 
@@ -16,7 +16,7 @@ int worker_periodic_new(struct loop *loop, struct worker_core *core, struct work
 
 /* Call it after each registration. With a master of a later incarnation, all blocks are checked without pauses. */
 void worker_periodic_registered(struct worker_periodic *c);
-/* Adds the request for pages to a heartbeat. */
+/* Adds to a heartbeat the request that the leader let the running sweep check more blocks. */
 void worker_periodic_describe(struct worker_periodic *c, struct msg_worker_heartbeat *h);
 /* Call it with each response to a heartbeat. */
 void worker_periodic_beat(struct worker_periodic *c, const struct msg_worker_heartbeat_response *a);

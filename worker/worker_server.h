@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The network side of a worker: its loops, its listeners. Called from main's thread. */
+/* Starts and stops a worker's network loops and listeners. The main thread calls these functions. */
 #pragma once
 
 #include "base/cleanup.h"

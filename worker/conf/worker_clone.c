@@ -24,7 +24,8 @@ static const char *path_in(const char *dir, const char *name, char out[PATH_MAX]
     return out;
 }
 
-/* A worker on the loopback serves a cluster of one machine, such as a laptop, whose name may follow the network. */
+/* A worker that listens on the loopback address records "localhost". It serves a cluster of one machine, such as a
+ * laptop, whose name may change with the network. */
 void worker_host_describe(const struct worker_options *o, const char *home, char out[WORKER_HOST_SIZE])
 {
     char name[HOST_NAME_MAX + 1] = LOOPBACK, boot[UUID_STRING];
@@ -37,7 +38,8 @@ void worker_host_describe(const struct worker_options *o, const char *home, char
              (unsigned long long)st.st_dev, (unsigned long long)st.st_ino);
 }
 
-/* One matching line is enough: a new container has another name, but the same directory. */
+/* The host counts as the same if its name or the directory's identity matches: a new container has another name, but
+ * the same directory. */
 enum worker_host worker_host_compare(const struct worker_options *o, const char *home)
 {
     struct buf file cleanup(buf_fini) = {0};
@@ -66,7 +68,7 @@ static int remove_entry(const char *path, const struct stat *st, int type, struc
     return at->level == 0 || strstr(path, "/lost+found") ? 0 : remove(path);
 }
 
-/* Empties the directory only if it has the clone's id. */
+/* Empty a data directory, but only if it belongs to the worker with this id. */
 static int empty_dir(const char *path, uint64_t worker)
 {
     struct block_identity_options id;

@@ -13,7 +13,8 @@
 #define WORKER_CLONE_FILE "clone" /* the leader had contact with another process with this id */
 #define WORKER_HOST_SIZE  400
 
-/* Two lines: the name of this host, and what identifies the directory until the next boot. */
+/* Write the content of WORKER_HOST_FILE, in two lines: the name of this host, and what identifies the directory until
+ * the next boot. */
 void worker_host_describe(const struct worker_options *o, const char *home, char out[WORKER_HOST_SIZE]);
 
 enum worker_host { WORKER_HOST_UNKNOWN, WORKER_HOST_SAME, WORKER_HOST_FOREIGN };

@@ -305,7 +305,8 @@ static void on_tick(struct loop_timer *timer)
     list_for_each (e, &m->attachments)
         count(m, list_entry(e, struct worker_attachment, link));
     worker_usage_report(&m->usage, m->master);
-    if (m->outdated && !m->requesting) /* a change is announced only once, and may have removed a TTL */
+    /* retry: the master announces a change only once, and it may have removed a TTL. */
+    if (m->outdated && !m->requesting)
         worker_attachments_refresh(m);
     loop_timer_start(m->loop, &m->tick, loop_now(m->loop) + TICK_MS * NS_PER_MS);
 }

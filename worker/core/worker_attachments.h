@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The under file systems of the attachments, as the leading master describes them. Each is opened when it is first needed.
- * Owner: the background loop.
+ * Keeps the worker's list of attachments as the leading master describes them, and opens each one's under file system
+ * when it is first needed. Owner: the background loop.
  */
 #pragma once
 
@@ -23,15 +23,15 @@ void worker_attachments_refresh(struct worker_attachments *m);
 void worker_attachments_on_writeback(struct worker_attachments *m, void (*seen)(void *arg, uint32_t attachment),
                                      void *arg);
 
-/* listed() gets all of them (REC attachment) whenever the master has listed them. */
+/* listed() gets all attachments (REC attachment) whenever the master has listed them. */
 void worker_attachments_on_list(struct worker_attachments *m,
                                 void (*listed)(void *arg, const struct wire_list *attachments), void *arg);
 
 /* A caller's wait for an attachment's under file system. */
 struct attachment_wait {
     /* Runs once, perhaps from inside worker_attachments_get(). With result 0, u is valid until this returns and while
-     * operations run on it. early: a get of a changed object fails before its first byte. Errors: -ENOENT no such
-     * attachment; -CV_STOPPING; those of ufs_open() and the master. */
+     * operations run on it. early: this store rejects a read of a changed object before it sends any byte. Errors:
+     * -ENOENT no such attachment; -CV_STOPPING; those of ufs_open() and the master. */
     void (*done)(struct attachment_wait *w, int result, struct ufs *u, bool early);
     /* The following fields are private to the implementation. */
     struct list link;

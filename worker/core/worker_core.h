@@ -44,17 +44,18 @@ struct worker_core {
     _Atomic uint32_t works;       /* requests that are on disk threads now */
     _Atomic uint32_t registered;  /* 1: the worker is registered with the leader */
     _Atomic uint32_t incarnation; /* the masters' incarnation at the last registration; 0: none yet */
-    /* The cluster's time at the last heartbeat (0: the leader sends none); that time without any unconfirmed clock
-     * jump; and the age of that jump. */
+    /* From the last heartbeat: date_ns is the cluster's time (0: the leader sends none). sure_date_ns is that time
+     * without an unconfirmed jump of the leader's clock, and doubt_age_ns is the age of that jump. */
     _Atomic uint64_t date_ns, sure_date_ns, doubt_age_ns;
-    _Atomic bool expires;      /* the leader has chosen this worker to delete expired files */
-    _Atomic bool forgets;      /* the masters have too many names, and should forget some */
+    _Atomic bool expires; /* the leader has chosen this worker to delete expired files */
+    /* The masters have too many imported names, so this worker may ask them to forget some. */
+    _Atomic bool forgets;
     _Atomic bool drops_missed; /* the master or a volume has missed removals since the last heartbeat */
     /* The incarnation in which all stored blocks were checked with the master; background loop only. */
     uint32_t checked;
 };
 
-/* Count in a block of metrics that may be missing. */
+/* Add n to a counter in `metrics`, which may be NULL. */
 #define WORKER_COUNT(metrics, field, n)                                                                                \
     do {                                                                                                               \
         struct worker_metrics *worker_count_ = (metrics);                                                              \

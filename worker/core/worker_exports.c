@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks which sessions hold descriptors of which files, in memory and in DIR/exports. There are two arrays with binary
- * search: which session holds which file, by (file, session), tens of thousands at most; and the last release of each
- * session. A release waits for exports under way, which are short: one of them may be of the same file and not in the
- * table yet.
+ * Tracks which sessions hold descriptors of which files, in memory and in DIR/exports. Memory has two sorted arrays:
+ * the pairs of (file, session), tens of thousands at most, and the last release of each session. A release waits for
+ * the exports under way, which are short: one of them may be of the same file and not in the table yet.
  *
- * One thread at a time writes the file, without the lock. If its disk hangs, the home changes, and the others go on with a new file.
+ * One thread at a time writes DIR/exports, without the lock. If its disk hangs, the worker's own files move to another
+ * volume (the home), and the other threads go on with a new file there.
  *
  * If DIR/exports is damaged or gone, the files that are open then are never punched until the host reboots.
  */
@@ -33,7 +33,7 @@
 
 #define RECORD      24    /* bytes of a record: u64 session, u64 file, u32 added, u32 crc */
 #define REWRITE_MIN 65536 /* the file is written anew above this many records, if most are obsolete */
-#define BATCH       64    /* files that are released in one pause of the exports */
+#define BATCH       64    /* files that are released together, while new exports wait */
 
 struct held {
     uint64_t file, session;
@@ -59,8 +59,8 @@ struct worker_exports {
 
     char dir[WORKER_PATH_MAX];
     uint64_t moves;     /* how often dir has changed */
-    bool writing;       /* a thread writes the file, and has taken fd */
-    int fd;             /* the file `exports`; -1 without `writing`: dir has no such file yet */
+    bool writing;       /* a thread is writing the file `exports`, and owns its descriptor meanwhile */
+    int fd;             /* the file `exports`; -1 while `writing`, or if dir has no such file yet */
     uint64_t records;   /* the number of records in the file */
     struct buf changes; /* records to append */
     bool whole;         /* the file plus `changes` equals the table; else rewrite the file */
@@ -106,7 +106,7 @@ static int grow(void *array, uint32_t count, uint32_t *capacity, size_t size)
     return 0;
 }
 
-/* Find the session's holder, or add one. */
+/* Find the session's entry in `holders`, or add one. */
 static int holder_of(struct worker_exports *x, uint64_t session, struct holder **ret)
 {
     uint32_t i = holder_place(x, session);
@@ -216,8 +216,9 @@ static void wait_for_file(struct worker_exports *x)
         pthread_cond_wait(&x->written, &x->lock);
 }
 
-/* Bring the file up to date. Lock held since wait_for_file(), but released meanwhile. Errors: -CV_BUSY the home has
- * changed, and other threads may have saved and used the changes. */
+/* Write the table's changes to the file `exports`. The caller has held the lock since wait_for_file(); it is released
+ * during the write. Errors: -CV_BUSY the list has moved to another volume, and other threads may have saved and used
+ * the changes. */
 static int save(struct worker_exports *x)
 {
     assert(!x->writing);
@@ -239,7 +240,7 @@ static int save(struct worker_exports *x)
     pthread_mutex_lock(&x->lock);
 
     if (moves != x->moves) {
-        x->whole = false; /* if the home has come back, we may have replaced a newer file */
+        x->whole = false; /* rewrite the file: if the list has moved back here, we may have replaced a newer one */
         close_aside(fd);
         return -CV_BUSY;
     }
@@ -264,11 +265,11 @@ static int save_anew(void *arg)
 
 /* ---- at start ---- */
 
-/* The export lists that the last process has left. It may have died before its list had followed the home, or the home
- * may have changed with this start. So the lists of all volumes count. An outdated list only keeps files charged until
- * their sessions end. */
+/* The directories with export lists of the last process. All volumes count: that process may have died before it had
+ * moved its list, or this start may have chosen another volume for it. An outdated list only keeps files' space
+ * accounted until their sessions end. */
 struct heritage {
-    char dirs[WORKER_VOLUMES_MAX + 1][WORKER_PATH_MAX]; /* the home directory comes first */
+    char dirs[WORKER_VOLUMES_MAX + 1][WORKER_PATH_MAX]; /* the directory with the worker's own files comes first */
     uint32_t count;
     bool found, damaged;
 };
@@ -280,7 +281,8 @@ static void add_dir(void *arg, const struct rec_volume *v)
         snprintf(h->dirs[h->count++], WORKER_PATH_MAX, TEXT_FMT, TEXT_ARG(v->path));
 }
 
-/* Read the records into an empty table, up to a torn one. Errors: -CV_BAD_CHECKSUM damaged records were skipped. */
+/* Read the records into an empty table, and ignore an incomplete last one. Errors: -CV_BAD_CHECKSUM damaged records
+ * were skipped. */
 static int read_records(int fd, struct worker_exports *table)
 {
     uint8_t in[RECORD];
@@ -335,8 +337,8 @@ static int protect_all(struct block_store *s, void *arg)
     return n < 0 && !block_store_failed(s) ? n : 0;
 }
 
-/* Take over the export lists of the last process. If a holder is not known, the release by another one must not let the
- * store punch the file. */
+/* Take over the export lists of the last process. If they are damaged or missing, an unknown client may still read a
+ * file that another one releases. So all exported files are then protected until the next boot. */
 static int inherit(struct worker_exports *x)
 {
     char path[WORKER_PATH_MAX + 16];
@@ -358,7 +360,7 @@ static int inherit(struct worker_exports *x)
     return r;
 }
 
-/* Release the unlinked files that are still charged although nobody is known to hold them. */
+/* Free the space of unlinked files that no known session holds. */
 static int release_unknown(struct worker_exports *x)
 {
     uint64_t ids[256], after = 0;
@@ -470,7 +472,8 @@ static int free_files(struct worker_exports *x, const uint64_t *files, uint32_t 
     return r;
 }
 
-/* Add h to the table and the file. Lock held since wait_for_file(), but released meanwhile. */
+/* Add the pair of file and session to the table and to the file `exports`. The caller has held the lock since
+ * wait_for_file(); it is released during the write. */
 static int record_export(struct worker_exports *x, struct held h)
 {
     const int added = insert(x, h);
@@ -490,7 +493,7 @@ int worker_exports_end(struct worker_exports *x, struct worker_exporter *who, ui
     struct held h = {.file = file_id, .session = session, .order = order};
     pthread_mutex_lock(&x->lock);
     const bool gives = file_id && given;
-    who->file = file_id; /* releases need not wait with us for the disk */
+    who->file = file_id; /* once the file is known, releases of other files need not wait for this export */
     if (x->releasing)
         pthread_cond_broadcast(&x->quiet);
     if (gives)
@@ -569,7 +572,7 @@ static int compare_ids(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Take back all that a session got from calls up to `order`, except the files in still_held (sorted). */
+/* Release all files that a session got from its calls up to `order`, except those in still_held (sorted). */
 static int take_back_others(struct worker_exports *x, uint64_t session, uint64_t order, const uint64_t *still_held,
                             size_t n, struct batch *b)
 {
@@ -635,8 +638,8 @@ int worker_exports_release(struct worker_exports *x, uint64_t session, const str
     return r < 0 ? r : last;
 }
 
-/* The records wait for the next writer, so a disk that hangs does not keep this thread. A restarted worker checks the
- * session again. */
+/* This only queues the records for the next write of the file `exports`, so a disk that hangs cannot block this thread.
+ * If they are lost, a restarted worker checks the session again. */
 int worker_exports_session_ended(struct worker_exports *x, uint64_t session)
 {
     struct batch b = {.n = 0};
@@ -645,7 +648,7 @@ int worker_exports_session_ended(struct worker_exports *x, uint64_t session)
     int last = b.n ? free_files(x, b.files, b.n) : 0;
     uint32_t i = holder_place(x, session);
     bool there = i < x->holder_count && x->holders[i].session == session;
-    /* The session has got a new file since, so it is checked again later. */
+    /* If the session has got a new file meanwhile, keep its entry, so that it is checked again later. */
     for (uint32_t k = 0; there && k < x->count; k++)
         there = x->held[k].session != session;
     if (there) {

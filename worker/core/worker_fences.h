@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Write fences: epochs under which nobody may write any more, because their writer's session has ended. The master
- * names them in heartbeat responses. They are kept in memory only: a restart also ends the connections on which late
- * writes wait. Overwrites of clients after 0.3 do not depend on them, since they expire (wire/write_clock.h). Any
- * thread.
+ * The worker's table of write fences: epochs under which nobody may write any more, because their writer's session has
+ * ended. The master names them in heartbeat responses. They are kept in memory only: a restart also ends the
+ * connections on which late writes wait. Overwrites of clients after 0.3 do not depend on them, since they expire
+ * (wire/write_clock.h). Any thread.
  */
 #pragma once
 

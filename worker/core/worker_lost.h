@@ -17,7 +17,7 @@ struct worker_lost {
 void worker_lost_init(struct worker_lost *l);
 void worker_lost_fini(struct worker_lost *l);
 
-/* worker_lost_report() and worker_lost_suspect() together. */
+/* Report an unreadable block to the leader, and queue it for repair. */
 void worker_lost_note(struct worker_lost *l, struct rec_lost_block block);
 /* Report the block in heartbeats: the file is lost if this was its only replica. One block for each file counts. */
 void worker_lost_report(struct worker_lost *l, struct rec_lost_block block);

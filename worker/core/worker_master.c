@@ -1,19 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The worker's registration and heartbeats. Besides removals, truncations and fences, the response to a heartbeat
- * brings the version of the attachments, and may say "register again".
+ * Registers the worker with the leading master, sends heartbeats, and carries out the removals in their responses.
+ * Besides removals, truncations and fences, the response to a heartbeat brings the version of the attachments, and may
+ * say "register again".
  *
  * Every fourth heartbeat, the worker queries which sessions have ended. It queries which of its blocks belong to no
  * file at its start, 200 heartbeats after the last sweep, and when the master's queue of removals has overflowed. The
  * leader sets the pace (wire/sweep.h). While the worker is nearly full, it keeps querying which written blocks are
  * uploaded.
  *
- * After a recovery, a worker may hold blocks that were granted in the lost part of the log. It must never serve those as an older version:
+ * After a recovery, a worker may hold blocks that were granted in the lost part of the log. It must never serve those
+ * as an older version:
  * - Epochs and versions of the new incarnation begin 2^36 above the old ones.
- * - Written data that is newer than the master knows is *given up*. It stays on disk for inspection, and gives -CV_DATA_DAMAGED until its file
- *   is removed or replaced. So does a block that was truncated in the lost part, when a grant expects more of it.
- * - The leader grants an old block again only when all its workers that are not out have compared their blocks. Otherwise the new row would
- *   hide which bytes are newer.
+ * - Written data that is newer than the master knows is *given up*. It stays on disk for inspection, and gives
+ *   -CV_DATA_DAMAGED until its file is removed or replaced. So does a block that was truncated in the lost part, when a
+ *   grant expects more of it.
+ * - The leader grants an old block again only when all its workers that are not out have compared their blocks.
+ *   Otherwise the new row would hide which bytes are newer.
  */
 #include "worker/core/worker_master.h"
 
@@ -63,7 +66,9 @@ struct worker_master {
     struct io_op drop_op;
     struct drops *drops;
     uint64_t dropped;
-    uint32_t drop_lot, lot; /* number the batches of removals; an earlier leader's batches do not count */
+    /* `lot` rises at each registration, and drop_lot is its value for the running batch. So a batch from an earlier
+     * leader does not count. */
+    uint32_t drop_lot, lot;
 
     void (*stopped)(void *arg);
     void *stopped_arg;
@@ -96,7 +101,7 @@ static void forget(struct worker_master *m, int error)
     m->state = SEEKING;
     m->pause_ms = PAUSE_MIN_MS;
     m->o.core->registered = 0;
-    m->o.core->expires = false; /* the TTLs may change while the worker has no leader */
+    m->o.core->expires = false; /* stop deleting expired files: the TTLs may change while the worker has no leader */
     loop_timer_stop(m->loop, &m->timer);
 }
 
@@ -138,8 +143,8 @@ static int save_incarnation(void *arg)
 }
 
 /* Store the masters' incarnation beside the data, so that a restarted worker refuses the masters that a recovery has
- * replaced. It has to be on the disk before we register, so the loop waits; for a disk that hangs only until that
- * leaves service. */
+ * replaced. It has to be on the disk before we register, so the loop waits for the write. If the disk hangs, the wait
+ * ends when that volume leaves service. */
 static void on_incarnation(const struct rpc_incarnation *latest, void *user)
 {
     struct worker_master *m = user;
@@ -191,7 +196,7 @@ static void on_timer(struct loop_timer *timer)
     struct worker_master *m = container_of(timer, struct worker_master, timer);
     if (m->state == SEEKING)
         seek(m);
-    else if (m->state == KNOWN && worker_volumes_stalled(m->o.core->volumes)) /* so clients use other workers */
+    else if (m->state == KNOWN && worker_volumes_stalled(m->o.core->volumes)) /* no heartbeat: clients go elsewhere */
         loop_timer_start(m->loop, timer, loop_now(m->loop) + m->heartbeat_ms * NS_PER_MS);
     else if (m->state == KNOWN)
         beat(m);
@@ -367,7 +372,7 @@ static void drops_done(struct io_op *op, int result)
 
 static void take_drops(struct worker_master *m, const struct wire_list *list)
 {
-    rec_for_each (worker_drop, d, list) /* fences do not wait for the disks */
+    rec_for_each (worker_drop, d, list) /* apply write fences at once, even while removals wait for the disks */
         if (d.fenced_to && worker_fences_add(m->o.core->fences, d.inode, d.fenced_from, d.fenced_to) < 0)
             return;
     if (m->drops || !list->count)
@@ -392,7 +397,7 @@ static void on_beat(struct rpc_call *call, int result, const struct rpc_frame *f
     struct msg_worker_heartbeat_response a;
     if (m->state == STOPPING)
         return;
-    /* The leader was lost during the call; another one may be known. */
+    /* The leader was lost during the call. Ignore the response, and register if another leader is known. */
     if (m->state != KNOWN || rpc_call_client(call) != leader(m)) {
         if (m->state == SEEKING)
             seek(m);
@@ -501,7 +506,7 @@ void worker_master_call(struct worker_master *m, struct worker_call *call, uint1
     }
 }
 
-/* ---- life ------------------------------------------------------------------------------------------------------- */
+/* ---- starting and stopping ---- */
 
 int worker_master_new(struct loop *loop, const struct worker_master_options *o, struct worker_master **ret)
 {

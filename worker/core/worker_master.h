@@ -26,7 +26,7 @@ struct worker_master_options {
     void (*attachments_changed)(void *arg, uint64_t attachments_version);
     void (*registered)(void *arg, uint64_t map_version); /* runs after each registration with the leader */
     void (*beaten)(void *arg, const struct msg_worker_heartbeat_response *a);
-    void (*describe)(void *arg, struct msg_worker_heartbeat *h); /* adds the state of other parts */
+    void (*describe)(void *arg, struct msg_worker_heartbeat *h); /* lets the worker's other parts add to a heartbeat */
     void *arg;
 };
 

@@ -34,8 +34,8 @@ void store_get_end(struct worker_outcomes *o, struct store_get *g, int result);
 void worker_outcomes_no_store(struct worker_outcomes *o, uint32_t attachment, int error);
 /* Note that a call has not reached another worker. */
 void worker_outcomes_no_peer(struct worker_outcomes *o, uint64_t worker, int error);
-/* Note how long a copy from another worker's cache took. There is nothing to compare with, so "slow" only supports a
- * client's complaint. */
+/* Note how long a copy from another worker's cache took. The worker has no baseline for that time, so a report of
+ * "slow" only supports a client's complaint about the same worker. */
 void worker_outcomes_copied(struct worker_outcomes *o, uint64_t worker, uint32_t bytes, uint64_t ns);
 
 void worker_outcomes_report(struct worker_outcomes *o, struct rows *rows);

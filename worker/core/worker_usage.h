@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reports this worker's requests to stores (ufs/ufs_meter.h) to the leader. Owner: the loop of the link to the master.
+ * Reports this worker's requests to stores (ufs/ufs_meter.h) to the leader. Owner: the background loop.
  */
 #pragma once
 

@@ -54,7 +54,8 @@ static void on_file_stat(struct loop_job *job)
     reading_end(g, g->request.result < 0 ? g->request.result : same ? 0 : -CV_SOURCE_CHANGED);
 }
 
-/* The open file stays at one state. A getattr after each read checks that this is the state that was listed. */
+/* Runs when a read of a file has ended. The open file shows one fixed state, and a getattr after each read checks that
+ * this is the state that the job listed. */
 static void file_read(struct loop_job *job)
 {
     struct reading *g = container_of(job, struct reading, back);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads a file of the namespace or an object, as long as it is the one that was listed; otherwise reads fail with
- * -CV_SOURCE_CHANGED. The uploader uses `source` on the loop. The task's thread uses copy_reader_next().
+ * Reads the source of a copy job's task: a file of the namespace, or an object. If that has changed since it was
+ * listed, reads fail with -CV_SOURCE_CHANGED. The uploader uses `source` on the loop. The task's thread uses
+ * copy_reader_next().
  */
 #pragma once
 

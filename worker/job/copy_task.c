@@ -279,7 +279,8 @@ static int write_content(struct copy_task *t, struct curvine_file *file)
     return r ? r : curvine_fsync(file);
 }
 
-/* Set the copy's attributes by inode, so that this fails if a successor has replaced our temporary file meanwhile. */
+/* Set the copy's attributes by inode, so that this fails if a later attempt of the task has replaced our temporary
+ * file. */
 static int set_attributes(struct copy_task *t, uint64_t inode)
 {
     const struct job_entry *e = &t->from;
@@ -339,13 +340,15 @@ static int remove_copy(struct copy_task *t)
     return r == -ENOENT ? 0 : r;
 }
 
-/* Compare a file about which the listings could not decide. Sets t->unchanged. */
+/* Compare source and destination of a file that their listings could not show to be equal or different. Sets
+ * t->unchanged. */
 static int compare_closely(struct copy_task *t)
 {
     struct job_entry copy;
     const bool by_content = t->flags & JOB_CHECKSUM;
     int r = by_content ? compare(t) : job_end_stat(&t->ends->to, t->name, &copy, t->why);
-    /* A bucket keeps the tag until the object is replaced. A directory may keep it although the file was changed in place. */
+    /* In a bucket, the tag that our copy left proves that the object is unchanged. A file in a directory may keep the
+     * tag although it was changed in place, so compare its mtime. */
     t->unchanged = r == 0 && (by_content || (t->ends->to_bucket ? copy.tag == t->tag && !copy.unfinished
                                                                 : copy.mtime_ns == t->from.mtime_ns));
     if (r != -CV_COPY_DIFFERS && r != -ENOENT)

@@ -108,9 +108,9 @@ static int check_block(const struct block_place *b, void *arg)
     return b->written && b->block.valid_length ? -ENODATA : 0;
 }
 
-static int visit(struct walk *w, const struct client_listing *l)
+static int visit_entry(struct walk *w, const struct client_listing *l)
 {
-    if (S_ISDIR(l->attr->mode)) /* parts of uploads expire by gateway.upload_expiry_ms */
+    if (S_ISDIR(l->attr->mode)) /* skip the gateway's multipart uploads, which expire by gateway.upload_expiry_ms */
         return strcmp(l->name, STAGING_NAME) == 0 ? 0 : buf_append(&w->directories, &l->attr->inode, sizeof(uint64_t));
     if (!S_ISREG(l->attr->mode) || l->attr->size < w->victims->min_bytes)
         return 0;
@@ -123,7 +123,7 @@ static int visit_all(struct walk *w, uint64_t directory)
     struct client_listing l cleanup(client_listing_fini) = {.cv = w->cv, .caller = &root_caller, .inode = directory};
     int r = 0;
     while (r == 0 && (r = client_listing_next(&l)) > 0)
-        r = w->thread->stopping ? -ECANCELED : visit(w, &l);
+        r = w->thread->stopping ? -ECANCELED : visit_entry(w, &l);
     return r == -ESTALE || r == -ENOENT ? 0 : r;
 }
 

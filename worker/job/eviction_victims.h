@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The least recently used files of one tree, found by one walk. Whatever is written or read later is younger than all
- * of them. So deleting them in order, except those that were used meanwhile, is an exact LRU until the list is used up.
- * For one thread; the functions block.
+ * Finds the least recently used files of one tree in one walk, and deletes them for scratch space with --evict.
+ * Whatever is written or read later is younger than all of them. So deleting them in order, except those that were used
+ * meanwhile, is an exact LRU until the list is used up. For one thread; the functions block.
  */
 #pragma once
 
@@ -28,8 +28,8 @@ struct victims {
 void victims_fini(struct victims *v);
 bool victims_are_left(const struct victims *v);
 
-/* Walk the tree. With a map, take only files that lack a block, or will when the workers that drain have left. It ends early when the
- * thread is to stop. */
+/* Walk the tree, and list its files for eviction. With a map, list only files that lack a block, or will once the
+ * draining workers have left. The walk ends early when the thread is to stop. */
 int victims_find(struct victims *v, struct curvine *cv, uint64_t root, const struct cluster_map *map,
                  const struct thread *thread);
 /* Add the file at this path. It is deleted only if it still is that inode. */

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A worker runs jobs as a client of its own cluster. It holds a session only while it has work. */
+/*
+ * Opens the client session through which a worker runs jobs in its own cluster. A worker holds a session only while it
+ * has work.
+ */
 #pragma once
 
 #include "base/text.h"

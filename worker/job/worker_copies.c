@@ -65,8 +65,8 @@ struct slot {
 
 /* ---- tasks ---------------------------------------------------------------------------------------------------------------------------- */
 
-/* Returns what all jobs of j's key use. That counts twice against a bound, so a key takes at most half of what the
- * others have left. Jobs whose key is not known yet count as one key. */
+/* Returns the slots and memory that all jobs of j's client key use. The callers count that twice against a limit, so a
+ * key takes at most half of what the others have left. Jobs whose key is not known yet count as one key. */
 static struct copy_use use_of_key(const struct copy_job *j)
 {
     struct copy_use sum = {0};

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Runs the tasks of copy jobs on this worker. A task lives as long as some driver polls it, so it outlasts a change of
- * the driver. Each job has a thread that opens its source and destination and watches its tasks. Any thread.
+ * Runs the tasks of copy jobs on this worker. A task lives as long as the job's driver (the process that hands out its
+ * tasks) polls it, so it outlasts a change of the driver. Each job has a thread that opens its source and destination
+ * and watches its tasks. Any thread.
  */
 #pragma once
 

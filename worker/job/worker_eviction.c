@@ -32,12 +32,13 @@ struct space {
     /* Only this module's thread uses the following fields. */
     struct victims victims;
     bool freed;                /* deleting the current victims has freed space */
-    uint64_t walk_ns, rest_ns; /* how long the last walk for victims took; no walk begins before rest_ns */
+    uint64_t walk_ns, rest_ns; /* how long the last search for files to evict took; no search begins before rest_ns */
     bool requested;            /* `used` and `wanted` are known */
     uint64_t used, wanted;     /* bytes, from the leader's last response */
     uint64_t owed;             /* bytes that writers still wait for */
     uint64_t oversized_ns;     /* when the files that are too large to stay will be deleted; 0: none is known */
-    uint64_t swept, sweep_ns;  /* signature_of() at the last complete sweep; no sweep begins before sweep_ns */
+    /* The hash of the missing workers at the last complete search for lost files; none begins before sweep_ns. */
+    uint64_t swept, sweep_ns;
     char path[];
 };
 
@@ -94,9 +95,9 @@ static int find_victims(struct worker_eviction *e, struct space *s)
     return r;
 }
 
-/* Delete the files that are too large to stay. A file that is too large to stay goes before all others. When it is
- * closed, the bytes that count jump by more than half of the limit. Returns 1 if it has found one: the other files then
- * stay in this round. */
+/* Delete the files that alone exceed the eviction target; they go before all others. The search for them begins only
+ * when the used bytes jump by more than half of the limit, as they do when such a file is closed. Returns 1 if it has
+ * found one: the other files then stay in this round. */
 static int delete_oversized(struct worker_eviction *e, struct space *s, uint64_t used_before)
 {
     struct victims large cleanup(victims_fini) = {.min_bytes = target_of(s) + 1};
@@ -205,7 +206,8 @@ static int delete_damaged(struct worker_eviction *e, struct space *s)
 
 /* ---- the thread ---- */
 
-/* Returns the space after s, or the first. NULL: there is no more. It frees s if that no longer evicts. */
+/* Returns the evicting attachment after s, or the first. NULL: there is no more. It frees s if that no longer
+ * evicts. */
 static struct space *next_space(struct worker_eviction *e, struct space *s)
 {
     pthread_mutex_lock(&e->lock);

@@ -30,7 +30,8 @@ struct dates {
     int64_t first_ns, last_ns;
 };
 
-/* Files keep the dates that a clock which was ahead gave them. This lets them expire by the elapsed time (clock_ns()). */
+/* Tracks files whose dates lie in the future, because a clock was ahead. They expire by the elapsed time (clock_ns())
+ * instead. */
 struct misdated {
     struct dates future; /* the ctimes that walks have found ahead of the date */
     uint64_t future_seen_ns;
@@ -94,8 +95,8 @@ static bool is_root(struct worker_expiry *e, uint64_t inode)
 }
 
 /* Returns whether the entry has expired. ctime counts too: a file that was unpacked or moved here keeps an old mtime.
- * After a jump of the time that is in doubt, a file is old only if it was old without the jump, until the TTL has
- * elapsed. A file from the future is old one TTL after a walk has found it. */
+ * After an unconfirmed jump of the cluster's clock, a file is old only if it was old without the jump, until the TTL
+ * has elapsed. A file from the future is old one TTL after a walk has found it. */
 static bool is_old(const struct walk *w, const struct curvine_attr *a)
 {
     const struct worker_core *c = w->e->core;
@@ -111,7 +112,7 @@ static bool is_old(const struct walk *w, const struct curvine_attr *a)
            clock_ns() - m->future_seen_ns >= ttl_ns;
 }
 
-/* An entry that was changed or removed since the listing is left alone. */
+/* Delete an expired entry, unless it was changed or removed since the listing. */
 static int delete_entry(struct walk *w, const struct curvine_dirent *entry, uint64_t deleted_below)
 {
     bool directory = S_ISDIR(entry->attr.mode);
@@ -137,7 +138,7 @@ static int visit(const struct curvine_dirent *entry, void *arg)
         return -ECANCELED;
     if (S_ISDIR(entry->attr.mode) &&
         text_equal((struct text){entry->name.p, (uint32_t)entry->name.n}, TEXT(STAGING_NAME)))
-        return 0; /* parts of uploads expire by gateway.upload_expiry_ms */
+        return 0; /* skip the gateway's multipart uploads, which expire by gateway.upload_expiry_ms */
     if (S_ISDIR(entry->attr.mode)) {
         below.parent = entry->inode;
         if (++below.depth > DEPTH_MAX || is_root(w->e, entry->inode))

@@ -31,15 +31,16 @@
 #include "wire/meta_flags.h"
 #include "worker/job/job_session.h"
 
-#define CALL_MS      5000 /* timeout of a request; short, because a stopping worker waits for it */
-#define POLL_NS      (500 * NS_PER_MS)
-#define ROUND_PAGES  1024u /* the most pages that a round scans, even if they offer no file */
-#define RECALL_TRIES 30    /* a recall lasts for one lease */
-#define REST_TIMES   20    /* after a pass that forgot nothing, rest so many times its duration */
+#define CALL_MS     5000 /* timeout of a request; short, because a stopping worker waits for it */
+#define POLL_NS     (500 * NS_PER_MS)
+#define ROUND_PAGES 1024u /* the most pages that a round scans, even if they offer no file */
+/* Attempts to forget files whose leases the leader is recalling; a recall lasts for one lease. */
+#define RECALL_TRIES 30
+#define REST_TIMES   20 /* after a pass that forgot nothing, rest so many times its duration */
 #define REST_MIN_NS  NS_PER_S
 #define REST_MAX_NS  (600 * NS_PER_S)
 
-/* Where a pass is: see MSG forget_scan. */
+/* The position of a scan through the leader's names: see MSG forget_scan. */
 struct position {
     uint64_t directory; /* 0: the scan has not begun */
     uint32_t after_n;
@@ -54,8 +55,9 @@ struct worker_forgetting {
     /* Only this module's thread uses the following fields. */
     struct curvine *cv;
     struct position at;
-    unsigned round_pages;         /* at most ROUND_PAGES */
-    uint64_t pass_ns, pass_files; /* how long this pass has taken, and what it has forgotten or recalled */
+    unsigned round_pages; /* at most ROUND_PAGES */
+    /* How long this pass has taken, and how many files the leader has forgotten or recalled in it. */
+    uint64_t pass_ns, pass_files;
 };
 
 struct file {
@@ -189,7 +191,8 @@ static void list_of_files_fini(struct list_of_files *l)
     buf_fini(&l->files);
 }
 
-/* Send the page, and empty it. If the leader first has to recall some of its files, the page joins `again`. */
+/* Ask the leader to forget a page of files, and empty the page. If the leader must first recall some of them from
+ * clients, the page's files are added to `again`. */
 static int forget_page(struct round *n, struct list_of_files *page, struct list_of_files *again)
 {
     const struct msg_forget m = {.period = n->period, .files = wire_list_of(&page->files, page->count)};
@@ -207,7 +210,8 @@ static int forget_page(struct round *n, struct list_of_files *page, struct list_
     return r;
 }
 
-/* Afterwards the round offers only what has to be sent again. */
+/* Ask the leader to forget the round's files that no worker caches. Afterwards n->offered has only the files that must
+ * be sent again. */
 static int forget_uncached(struct round *n, uint32_t *offered_count)
 {
     const struct file *files = (const void *)n->files.p;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Claims jobs, and drives each on a thread. A worker drives at most 8 jobs, and shares those places evenly among keys
- * and users. After a takeover, only the counts files, bytes and failed stay exact. Without workers, a detached job
- * waits.
+ * Takes over jobs that need a driver, and drives each on a thread. A worker drives at most 8 jobs, and shares those
+ * places evenly among client keys and users. After a takeover, only the counts `files`, `bytes` and `failed` stay
+ * exact. Without workers, a detached job waits.
  */
 #include "worker/job/worker_jobs.h"
 
@@ -19,7 +19,7 @@
 #include "worker/job/job_session.h"
 
 #define LIST_MS     2000
-#define YIELD_MS    1000 /* a job waits so long for a worker with a free place */
+#define YIELD_MS    1000 /* a job waits this long for a worker with a free place, before another job must give way */
 #define HANDOVER_MS 2000 /* a stopping worker waits at most this long for the masters */
 
 struct driven {
@@ -147,7 +147,8 @@ static bool driven_start(struct worker_jobs *j, const struct rec_job *job)
     return true;
 }
 
-/* The owner with the most places hands over its newest job, unless that would leave it fewer than this owner. */
+/* Free a place for a job of `owner`: the owner with the most places hands over its newest job. That happens only if it
+ * has at least two places more than `owner`. */
 static void make_place(struct worker_jobs *j, uint64_t owner)
 {
     struct driven *chosen = NULL;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The jobs that this worker drives (job/job_drive.h), each on a thread of its own. After each heartbeat the worker lists the active
- * jobs, and claims those that have no driver or a silent one. Owner: the background loop.
+ * Runs the drivers of jobs on this worker (job/job_drive.h), each on a thread of its own. A driver hands out a job's
+ * tasks. After each heartbeat the worker lists the active jobs, and takes over those that have no driver or a silent
+ * one. Owner: the background loop.
  */
 #pragma once
 
@@ -10,7 +11,7 @@
 
 struct worker_jobs;
 
-/* name: this worker's address, for people; borrowed like the others. Errors: -ENOMEM. */
+/* name: this worker's address, for people. All arguments are borrowed. Errors: -ENOMEM. */
 int worker_jobs_new(struct loop *loop, struct worker_master *master, const struct cluster_options *cluster,
                     const struct worker_options *options, const char *name, struct worker_jobs **ret);
 

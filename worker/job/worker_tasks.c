@@ -38,7 +38,8 @@ void worker_cache_look_begin(struct worker_request *q)
     worker_request_work(q, check_work, worker_request_respond_out);
 }
 
-/* With deep, read and verify the checksummed ones of these chunks. */
+/* Check these chunks of the block for lost bytes, and note whether the block is pinned. With `deep`, also read the
+ * checksummed chunks and verify them. */
 static int verify_chunks(struct worker_request *q, uint64_t chunks, bool deep, struct msg_block_verify_response *a)
 {
     struct block_store *store = q->store;

@@ -107,8 +107,8 @@ static struct part *source_of(struct copy *c, uint32_t chunk)
     return NULL;
 }
 
-/* Returns whether the replica's chunk differs from the source's. A stale replica may have missed a truncation, so a
- * chunk that it leaves to the bucket need not be content. */
+/* Returns whether the replica's chunk differs from the source's. On the target, a chunk that is left to the bucket
+ * (SUM_BASE) always counts as different: a stale replica may have missed a truncation of it. */
 static bool differs(const struct copy *c, const struct part *p, const struct part *source, uint32_t chunk)
 {
     return p != source && (p->sums[chunk] != source->sums[chunk] || (p == c->target && p->sums[chunk] == SUM_BASE));
@@ -130,8 +130,8 @@ static int read_piece(struct copy *c, uint32_t at, uint32_t n)
 }
 
 /* Send a write or an allocation to a replica. block_write and block_space have the same response. Later requests name
- * what is acknowledged, up to end: a worker whose volume fails then refuses them, and does not begin the block anew in
- * another. */
+ * the acknowledged length, up to `end`. So a worker whose volume fails refuses them, instead of beginning the block
+ * anew on another volume. */
 static int change(struct copy *c, struct part *p, uint16_t type, const void *message, const void *data, uint32_t n,
                   uint32_t end)
 {
@@ -250,7 +250,7 @@ static void copy_whole(struct copy *c)
 
 /* ---- the whole copy ---- */
 
-/* Damage is final only if every replica in sync has responded. */
+/* Returns whether every replica in sync has responded. Only then does damage count as a final loss. */
 static bool all_have_responded(const struct copy *c)
 {
     for (const struct part *p = c->parts; p < c->parts + c->sources; p++)

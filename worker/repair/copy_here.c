@@ -32,7 +32,8 @@ static bool put_lineage(struct worker_core *c, const struct msg_block_lineage *m
 bool copy_here(struct worker_core *c, uint16_t type, const void *message, const void *data, uint32_t n,
                struct buf *response)
 {
-    if (!worker_volumes_lone(c->volumes)) /* a disk may hang while others work, and only a request has a deadline */
+    /* With several volumes, send a request: one disk may hang, and only a request has a deadline. */
+    if (!worker_volumes_lone(c->volumes))
         return false;
     if (type == MSG_block_write)
         return write_whole(c, message, data, n, response);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Serves a copy's requests to this worker without the network. The target of a copy is usually the worker that runs it,
- * and with small files the round trips are most of the work.
+ * Serves a block repair's requests to this same worker without the network. The target of a repair's copy is usually
+ * the worker that runs it, and with small files the round trips are most of the work.
  */
 #pragma once
 

@@ -69,8 +69,8 @@ static int sum_chunks(struct worker_request *q)
     return r;
 }
 
-/* Add the block's present version to its lineage (block_lineage.h). Call it before the block takes the new version. A
- * target gets its lineage when it is complete. */
+/* Compute q->lineage: the block's earlier versions with the same content, plus its present one. Call it before the
+ * block takes the new version. A target is skipped, and gets its lineage when it is complete. */
 static int extend_lineage(struct worker_request *q)
 {
     const struct block_key key = worker_block_key(&q->block);
@@ -118,7 +118,7 @@ static void bundled_work(struct worker_request *const *requests, unsigned count,
         results[i] = files[i].done && !results[i] ? put_lineage(requests[i]) ?: sum_chunks(requests[i]) : -EAGAIN;
 }
 
-/* After an error, repeat the request unbatched, which knows what the error means. */
+/* After an error in the batch, repeat the request by itself, because only sums_work() interprets errors. */
 static void bundled_summed(struct worker_request *q, int r)
 {
     if (r < 0)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The requests block_sums and block_lineage. With them a copy (copy_block.h) reads a replica's checksums, and records
- * its lineage.
+ * Handles the requests block_sums and block_lineage. With them a block repair (copy_block.h) reads a replica's
+ * checksums, and records which earlier versions had the same content.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Helpers for a thread of the worker that works sequentially: it calls the leader and waits for the response, sleeps,
- * and keeps to a rate.
+ * Blocking helpers for the worker's repair, audit and scrub threads: call the leader and wait for the response, and
+ * keep to a rate limit.
  */
 #pragma once
 

@@ -78,7 +78,8 @@ static int report_damaged(struct worker_audit *a)
 
 /* ---- the audit -------------------------------------------------------------------------------------------------------------- */
 
-/* Returns 1 if the block is missing, else 0. A block that nobody has written to under its row need not be here. */
+/* Returns 1 if this worker lacks a replica that the leader lists for it, else 0. A block that was granted but never
+ * written need not be here. */
 static int is_missing(struct worker_audit *a, const struct rec_block *b)
 {
     struct block_info info;

@@ -127,7 +127,7 @@ static int begin(struct batch *b, const struct wire_list *blocks, struct buf *re
     return 0;
 }
 
-/* Returns 1 if the leader's row is still that of the plan, else 0. */
+/* Returns 1 if the leader still has the block under the epoch of the repair's plan, else 0. */
 static int is_current(struct worker_repair *r, const struct rec_block *block)
 {
     struct buf response cleanup(buf_fini) = {0};
@@ -143,8 +143,8 @@ static int is_current(struct worker_repair *r, const struct rec_block *block)
 }
 
 /* Check with the leader that a block is really lost. A worker cannot distinguish a lost block from one that was
- * removed, truncated, uploaded or written since the plan. The row changes before any worker acts on those, so damage
- * counts only if the row is still the same. Call this before copy_end, which changes it too. */
+ * removed, truncated, uploaded or written since the plan. The leader's record of the block changes before any worker
+ * acts on those, so damage counts only if that record is unchanged. Call this before copy_end, which changes it too. */
 static void confirm_damage(struct batch *b)
 {
     int current = 0;
@@ -215,7 +215,7 @@ static int run_batch(struct worker_repair *r, const struct wire_list *blocks)
 
 /* ---- the thread ----------------------------------------------------------------------------------------------------------- */
 
-/* Returns the number of blocks that it was given. */
+/* Get a batch of repairs from the leader, and run it. Returns its number of blocks. */
 static int take_and_run(struct worker_repair *r)
 {
     struct buf response cleanup(buf_fini) = {0};

@@ -90,7 +90,8 @@ struct chunk {
     uint32_t index;
 };
 
-/* Returns the bytes that it has read. The route is held for one chunk, so the block may move in between. */
+/* Verify one chunk, and return the bytes that were read. The block is kept on its volume only for this chunk, so it may
+ * move between two calls. */
 static int check_chunk(struct worker_volumes *v, void *arg)
 {
     const struct chunk *c = arg;
@@ -129,7 +130,8 @@ static void check_block(struct worker_scrub *s, const struct block_info *b)
 
 /* ---- passes ----------------------------------------------------------------------------------------------------------------- */
 
-/* Returns whether there is a block to check now. */
+/* Begin a pass if the leader has requested one, or the interval is over. Returns whether there is a block to check
+ * now. */
 static bool follow_order(struct worker_scrub *s)
 {
     uint64_t interval_ns = s->core->options->scrub_interval_ms * NS_PER_MS;

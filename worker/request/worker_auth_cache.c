@@ -17,13 +17,15 @@
 #include "wire/catalog.h"
 #include "worker/core/worker_master.h"
 
-#define REQUEST_MS      1000
-#define GRACE_MS        10000           /* known rights stay valid so long after a request without response */
-#define PERIOD_NS       (10 * NS_PER_S) /* the period to which bound(worker_new_sessions) applies */
-#define GROUPS_MAX      1024
-#define MESSAGE_MAX     512 /* bytes of a decoded message */
-#define WARN_NS         (600 * NS_PER_S)
-#define FILES_A_SPAN    4u /* the table of single files is smaller, but allocated whole */
+#define REQUEST_MS  1000
+#define GRACE_MS    10000           /* cached rights stay valid this long after the leader has failed to respond */
+#define PERIOD_NS   (10 * NS_PER_S) /* the period to which bound(worker_new_sessions) applies */
+#define GROUPS_MAX  1024
+#define MESSAGE_MAX 512 /* bytes of a decoded message */
+#define WARN_NS     (600 * NS_PER_S)
+/* The table of single files has this many slots for each slot of the table of inode ranges. It needs less memory, but
+ * is allocated whole. */
+#define FILES_A_SPAN    4u
 #define SPAN_NEIGHBOURS 64u
 #define ID_BYTES        ((uint32_t)sizeof(uint64_t))
 
@@ -37,7 +39,8 @@ struct span {
     uint8_t readable[CAPABILITY_SPAN / 8];
 };
 
-/* Detects a table that is too small. It follows one entry that was displaced while it was valid. */
+/* Detects that a table of cached rights is too small. It watches one entry that was displaced while still valid, to see
+ * whether that is needed again. */
 struct crowding {
     uint64_t id, until_ns;
     uint32_t displaced; /* entries displaced since the watched one */
@@ -58,8 +61,8 @@ struct reader {
     struct buf identity;
     pthread_mutex_t lock; /* guards the rest */
     struct role role;
-    uint64_t period_ends_ns, last_session; /* for counting the sessions that check their key themselves */
-    uint32_t sessions;                     /* the sessions that checked their key themselves in this period */
+    uint64_t period_ends_ns, last_session; /* for counting the new sessions that have their key checked by the leader */
+    uint32_t sessions;                     /* the sessions whose key the leader has checked in this period */
     uint32_t span_count;
     struct crowding crowding;
     struct span **spans; /* rights to ranges of inodes, by span number; allocated at the first use */
@@ -79,7 +82,8 @@ struct worker_auth_cache {
     struct buf groups;
     struct reader *reader;
     bool known, every_file, ended;
-    bool shares_role; /* the connection may take the reader's role without a request */
+    /* The connection may use the role that its key's other connections got, without asking the leader. */
+    bool shares_role;
     uint64_t until_ns, grace_until_ns;
     struct capability job, *files; /* files: by hash; made at the first use */
     uint32_t file_count;
@@ -90,7 +94,7 @@ struct worker_auth_cache {
 struct question {
     struct list link;
     struct worker_auth_cache *auth_cache;
-    /* The waiting requests; `user` of each counts the bytes of its inode list that have passed. */
+    /* The waiting requests. The field `user` of each counts the bytes of its inode list that are authorized so far. */
     struct list waiters;
     struct loop_job hop;
     struct worker_call call;
@@ -112,7 +116,7 @@ struct subject {
 
 static void authorize(struct worker_auth_cache *g, struct rpc_request *rpc, const struct question *fresh);
 
-/* ---- readers ---- */
+/* ---- the state that the connections of one key or user share ---- */
 
 static bool has_identity(const struct reader *r, const struct buf *identity)
 {
@@ -155,7 +159,9 @@ static void reader_unref(struct reader *r)
     free(r);
 }
 
-/* A new connection checks its key itself, so a change of rights shows at once. Returns true if too many have just done so. */
+/* Count a new session, and return whether this key or user has opened too many in this period. Normally each new
+ * connection has its key checked by the leader, so a change of rights shows at once. Beyond that limit, it uses the
+ * shared role. */
 static bool reader_is_crowd(struct reader *r, uint64_t session)
 {
     const uint64_t now_ns = clock_ns();
@@ -178,7 +184,8 @@ static struct capability *slot_of(const struct worker_auth_cache *g, uint64_t in
     return &g->files[hash_u64(inode) % g->file_count];
 }
 
-/* `id` takes the slot of `old`. Returns true if id was requested again only because the table is too small. */
+/* Note that `id` replaces `old` in a table's slot. Returns true if the rights to `id` had to be requested again only
+ * because the table is too small. */
 static bool is_crowded(struct crowding *c, uint32_t slots, uint64_t id, uint64_t old, uint64_t old_until_ns)
 {
     const uint64_t now_ns = clock_ns();
@@ -220,7 +227,8 @@ static void remember_span(struct reader *r, uint64_t number, struct text readabl
     memcpy(s->readable, readable.p, sizeof(s->readable));
 }
 
-/* Returns the inode's span, even an expired one. */
+/* Returns the cached rights to the range of inodes (span) that contains this inode, even if they have expired. NULL:
+ * none. */
 static struct span *span_of(const struct reader *r, uint64_t inode)
 {
     struct span *s = r->spans ? r->spans[inode / CAPABILITY_SPAN % r->span_count] : NULL;
@@ -238,8 +246,8 @@ static void take_role(struct worker_auth_cache *g, const struct role *role)
     memcpy(g->who.name, role->name, sizeof(role->name));
 }
 
-/* Share the response with the reader's other connections. A span that is still valid may have the bit of a file that
- * the leader has refused since. */
+/* Share the leader's response with the other connections of this key or user. Files that the leader now refuses are
+ * cleared from the cached ranges, which may still be valid and allow them. */
 static void share(struct worker_auth_cache *g, const struct question *q)
 {
     const struct msg_capability_response *a = &q->response;
@@ -269,7 +277,8 @@ static void forget_role(struct worker_auth_cache *g)
     pthread_mutex_unlock(&g->reader->lock);
 }
 
-/* Take over the shared role, since another connection may have a newer response. */
+/* If this connection's role has expired, take the role that is shared by its key or user. Another connection may have
+ * renewed that. */
 static void update_role(struct worker_auth_cache *g)
 {
     const uint64_t now_ns = loop_now(g->o.loop);
@@ -384,9 +393,10 @@ static uint64_t page_at(const char *inodes, uint32_t at)
     return get_le64(inodes + at) / CATALOG_PAGE_INODES;
 }
 
-/* Returns whether to request the rights to a whole span of inodes. A command on a tree sends the same lists of
- * neighbouring files to every worker. The leader reads their page once for all workers if they request its span. A page
- * for which the last response had no span gets no second try. */
+/* Returns whether to request the rights to a whole range of inodes (a span), which pays if the list has many
+ * neighbouring files. A command on a tree sends the same lists to every worker. If the workers request the span, the
+ * leader reads that page of inodes only once for all of them. A page for which the last response had no span gets no
+ * second try. */
 static bool is_worth_a_span(struct text inodes, const struct question *fresh)
 {
     uint32_t neighbours = 0;
@@ -460,7 +470,8 @@ static bool is_valid(const struct worker_auth_cache *g, uint64_t until_ns)
     return g->known && loop_now(g->o.loop) < max(until_ns, g->grace_until_ns);
 }
 
-/* Returns until when the span of this inode is valid; 0: the reader has none. with_bit: also 0 if it lacks the inode. */
+/* Returns until when the cached rights to this inode's range are valid; 0: none are cached. with_bit: also 0 if they do
+ * not allow this inode. */
 static uint64_t span_until_ns(const struct worker_auth_cache *g, uint64_t inode, bool with_bit)
 {
     const uint64_t bit = inode % CAPABILITY_SPAN;
@@ -491,7 +502,8 @@ static int may_use(const struct worker_auth_cache *g, uint64_t inode, enum auth_
     return -EAGAIN;
 }
 
-/* Reads of a data set miss together. Each first waits for a response that is on its way, and will likely cover it. */
+/* Query the leader, or let a read wait for a query that is under way for the same range of inodes. When the rights to a
+ * range expire, many reads of a data set miss together, and one response will probably cover them all. */
 static void request_or_join(struct worker_auth_cache *g, struct rpc_request *rpc, struct text inodes, uint64_t job,
                             const struct question *fresh)
 {
@@ -595,8 +607,8 @@ static int note_groups(struct worker_auth_cache *g, const struct rpc_conn *c)
     return 0;
 }
 
-/* Attach the connection to the shared state of its key or user. The identity has all that the leader learns of the
- * client, except its session. No shared right depends on that. */
+/* Attach the connection to the shared state of its key or user. That state is looked up by all that the leader learns
+ * of the client, except its session, on which no shared right depends. */
 static int join_reader(struct worker_auth_cache *g, uint32_t span_count)
 {
     struct buf identity cleanup(buf_fini) = {0};

@@ -9,10 +9,10 @@
  *                        | no                              ^
  *                        '--> MSG capability (background loop) --'
  *
- * All connections of a key share its role and the spans of its data sets, so their number does not matter to the leader. A key for all
- * files costs one request per period. Any other key costs one per span and period, and one per connection for each file
- * outside a span. While no leader responds, what is known stays valid: open files remain readable. One cache for each
- * connection. Owner: its network loop.
+ * All connections of a key share its role and its rights to ranges of inodes (spans), so their number does not matter
+ * to the leader. A key for all files costs one request per period. Any other key costs one per span and period, and one
+ * per connection for each file outside a span. While no leader responds, what is known stays valid: open files remain
+ * readable. One cache for each connection. Owner: its network loop.
  */
 #pragma once
 

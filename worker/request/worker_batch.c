@@ -10,13 +10,13 @@
 #include "base/error.h"
 #include "worker/request/worker_request.h"
 
-/* Consecutive requests for the same volume share a call. */
+/* Run the batch on a disk thread. Consecutive requests for the same volume share one call of its work. */
 static int work_on_all(struct disk_task *task)
 {
     struct worker_batch *b = container_of(task, struct worker_batch, task);
     for (unsigned i = 0; i < b->count; i++) {
         b->results[i] = -EAGAIN;
-        (void)worker_request_route(b->requests[i], true); /* a request without a store runs unbatched */
+        (void)worker_request_route(b->requests[i], true); /* a request whose volume is not found runs unbatched */
     }
     for (unsigned first = 0, end; first < b->count; first = end) {
         struct block_store *store = b->requests[first]->store;
@@ -60,7 +60,8 @@ static void start(struct loop_hook *hook)
         disk_task_start(&b->task, b->requests[0]->net->core->volumes, NULL);
 }
 
-/* A batch on a disk that hangs may never end, while other volumes work. So the requests behind it run unbatched. */
+/* If the running batch has taken half of worker.disk_timeout_ms, run the waiting requests unbatched. A batch on a disk
+ * that hangs may never end, while other volumes work. */
 static void pass_stuck_batch(struct worker_batch *b, uint64_t now_ns)
 {
     const struct worker_request *first = b->count ? b->requests[0] : NULL;

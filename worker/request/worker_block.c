@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compares what a request says about a block with what the store has. */
+/*
+ * Checks the block that a request names against what the worker's block store has: which version to read, whether a
+ * write may begin, and which chunks must be fetched.
+ */
 #include <assert.h>
 #include <errno.h>
 
@@ -52,8 +55,8 @@ struct block_grant worker_block_grant(const struct rec_block *b)
     };
 }
 
-/* Mark a written block as clean if the request shows that it was uploaded. Only an upload gives a base a version above
- * 1. So data that was written before that version is now only cached. */
+/* Mark a written block as clean if the request shows that it was uploaded. A base version above 1 comes only from an
+ * upload, so data written before that version is in the bucket, and may be evicted. */
 static int note_upload(struct block_store *s, const struct rec_block *b)
 {
     return b->base_version > 1 ? block_write_outdate(s, b->inode, b->index, b->base_version) : 0;
@@ -99,14 +102,15 @@ int worker_block_resolve(struct worker_request *q, uint32_t needed)
 uint64_t worker_block_readable(const struct worker_request *q, const struct block_presence *p)
 {
     uint64_t readable = p->readable & (p->checked | p->open | ~p->checksummed);
-    bool lacks_end = q->block.epoch && p->length < q->content; /* in the file, a missing end would look like a hole */
+    /* Withhold the short last chunk: in the file, its missing end would look like a hole. */
+    bool lacks_end = q->block.epoch && p->length < q->content;
     return lacks_end ? readable & bits_run(0, p->length / BLOCK_CHUNK_BYTES) : readable;
 }
 
 /* ---- writers ---- */
 
-/* Check that the block's written data is here. A block that is too short passes: the first contact marks its end as
- * lost. Errors: -ENODATA nothing of it is here, or only an older copy. */
+/* Check that the block's written data is here. A block that is too short passes, because block_write_begin() marks its
+ * end as lost. Errors: -ENODATA nothing of it is here, or only an older copy. */
 static int check_written(struct block_store *s, const struct rec_block *b)
 {
     struct worker_held held = {0};
@@ -119,8 +123,8 @@ static int check_written(struct block_store *s, const struct rec_block *b)
     return verdict == HELD_NEWER ? -CV_STALE_EPOCH : 0;
 }
 
-/* A lost block is being written anew. It begins empty, so the first contact with its full length marks all of it as
- * lost. */
+/* Begin a lost block as empty, because a writer rewrites it from its start. The next block_write_begin(), with the full
+ * length, then marks all bytes as lost until they are rewritten. */
 static int begin_empty(struct block_store *s, const struct rec_block *b)
 {
     struct block_grant g = worker_block_grant(b);
@@ -139,7 +143,8 @@ int worker_block_contact_to_write(struct block_store *s, const struct rec_block 
     int r = note_upload(s, b);
     if (r == 0 && worker_was_written(b))
         r = check_written(s, b);
-    if (r == -ENODATA) /* with other replicas, the writer is to continue with those */
+    /* A lost block may be rewritten from its start, unless the writer must go on with other replicas. */
+    if (r == -ENODATA)
         r = first_bytes && !b->unsettled ? begin_empty(s, b) : -CV_DATA_DAMAGED;
     if (r < 0)
         return r;

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests block_space and block_holes serve fallocate(2) and lseek(2) on written blocks, on disk threads. */
+/*
+ * Handles the requests block_space and block_holes, which serve fallocate(2) and lseek(2) on written blocks, on disk
+ * threads.
+ */
 #include <errno.h>
 
 #include "base/error.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The requests of cv fsck, cv doctor and cv why to a worker. The course of block_inspect:
+ * Handles the requests by which cv fsck, cv doctor and cv why check a worker's blocks and its access to stores. The
+ * course of block_inspect:
  *
  *      disk thread: read the chunks ──► background loop: fetch some again ──► disk thread: compare ──► respond
  *                                             ▲─────────────────────────────────┘
@@ -22,7 +23,7 @@
 #define INODES_PAGE  1024
 #define REASON_BYTES 400u
 
-/* Keep the worst damage and its chunks. */
+/* Add a finding to the response, which keeps only the worst kind of damage and the chunks that have it. */
 static void note(struct worker_request *q, enum fsck_damage damage, uint64_t chunks)
 {
     struct msg_block_inspect_response *a = &q->inspected;
@@ -56,7 +57,7 @@ static int read_chunks(struct worker_request *q)
             return r;
         note(q, r == -ENODATA ? DAMAGE_CACHE_CORRUPT : DAMAGE_DATA_CORRUPT, 1ull << chunk);
         if (q->flags & INSPECT_REPAIR)
-            (void)block_read_verify(s, &key, chunk); /* cv inspects the block again */
+            (void)block_read_verify(s, &key, chunk); /* drops or flags the chunk; cv then inspects the block again */
     }
     return 0;
 }
@@ -85,7 +86,8 @@ static int disk_work(struct worker_request *q)
         note(q, DAMAGE_DATA_MISSING, b->epoch ? all : 0);
     if (r < 0)
         return r == -ENODATA || r == -CV_DATA_DAMAGED ? 0 : r;
-    if (!b->epoch && (p->dirty || p->version != b->version)) /* no read by this layout uses that version */
+    /* Another version is cached, which no read with this layout would use. */
+    if (!b->epoch && (p->dirty || p->version != b->version))
         return 0;
     if (b->epoch && is_unusable(q)) {
         note(q, DAMAGE_DATA_MISSING, all);
@@ -234,7 +236,8 @@ void worker_store_check_begin(struct worker_request *q)
         return worker_request_end(q, r, NULL, NULL);
     q->out.p[0] = '\0';
     q->wait = (struct fill_wait){.block.attachment = m.attachment,
-                                 .deadline_ns = end - (end - now) / 4, /* the reason has to arrive in time */
+                                 /* End early, so that the reason reaches the client in time. */
+                                 .deadline_ns = end - (end - now) / 4,
                                  .into = q->out.p,
                                  .n = REASON_BYTES,
                                  .check = true,

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests presence, block_list, free, unpin and volume_list: what is cached, and dropping it. On disk threads. */
+/*
+ * Handles the requests that report what a worker has cached (presence, block_list, volume_list), and those that drop or
+ * unpin it (free, unpin). They run on disk threads.
+ */
 #include <errno.h>
 
 #include "base/bytes.h"
@@ -20,8 +23,8 @@ static uint64_t bytes_of(uint64_t chunks, uint32_t length)
     return bytes;
 }
 
-/* The next block of the cursor's file, and its state. Returns 1, 0 at the end, or an error. exact: check the file too.
- * That is too slow for sums over whole trees. */
+/* Get the next block of the cursor's file, and its state. Returns 1, 0 at the end, or an error. exact: also search the
+ * data file for losses from a power cut, which is too slow for sums over whole trees. */
 static int next_block(struct worker_volumes *v, struct block_cursor *cursor, bool exact, struct block_info *info,
                       struct block_presence *p, enum tier *ret_tier)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The requests block_open and block_release, which give descriptors to clients on this host. An open first exports the
- * file and then checks which chunks are present, so those stay in that file. A checksummed chunk is reported as
- * readable only while the store trusts it (block_trust.c); block_fill verifies the others. Blocks of a few MiB are
- * verified right away.
+ * Handles the requests block_open and block_release, which give descriptors of data files to clients on this host. An
+ * open first exports the file and then checks which chunks are present, so those stay in that file. A checksummed chunk
+ * is reported as readable only while its verification is valid (block_trust.c); block_fill verifies the others. Blocks
+ * of a few MiB are verified right away.
  */
 #include <errno.h>
 
@@ -74,8 +74,8 @@ static int hold_file(struct worker_request *q)
     return -CV_BUSY;
 }
 
-/* Export the block's file to the session. The session holds the file only if it is still the block's. Otherwise the
- * client never gets the descriptor. */
+/* Export the block's file to the session. If the block has got another file meanwhile, the export is undone, and the
+ * client gets no descriptor. */
 static int export_file(struct worker_request *q)
 {
     struct worker_core *c = q->net->core;
@@ -91,7 +91,8 @@ static int export_file(struct worker_request *q)
     return r < 0 ? r : e;
 }
 
-/* Chunks that may have left the page cache without the client noticing. */
+/* Returns the verified chunks that the worker must check in the page cache, because this client cannot check them
+ * itself. */
 static uint64_t unwatched(const struct worker_request *q)
 {
     return q->flags & BLOCK_WATCHES ? 0 : q->presence.watch;
@@ -129,7 +130,8 @@ static int open_work(struct worker_request *q)
 {
     q->export.fd = close_fd(q->export.fd);
     int r = may_give(q) ? worker_block_resolve(q, 0) : -EOPNOTSUPP;
-    if (r == 0 && q->requested.epoch && !q->block.epoch) /* the first write may put the block into another file */
+    /* Granted but never written: the first write may put the block into another file. */
+    if (r == 0 && q->requested.epoch && !q->block.epoch)
         r = -EOPNOTSUPP;
     if (r == 0)
         r = hold_verified_file(q);
@@ -140,7 +142,7 @@ static int open_work(struct worker_request *q)
         return -ENODATA; /* the client then sends block_fill, whose response says what was fetched */
     }
     uint64_t fd_offset = q->read.fd_offset; /* in a segment the block is one chunk, and the read begins with it */
-    /* A segment also holds other files, which a confined client may not read. */
+    /* A segment also holds other files, so a client that may not read every file gets no descriptor of it. */
     r = q->confined && q->presence.packed ? -EOPNOTSUPP : export_file(q);
     block_read_end(q->store, &q->read);
     if (r == 0 && q->confined && q->export.segment)

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The request block_read. Whole units are sent by sendfile with their checksums from the index, which the reader
- * checks. Other ranges are copied from verified chunks (block_trust.c), with one checksum. Disk I/O runs in the disk's
- * queue before the response is queued, so no other response waits for it. Missing data is fetched. If there is no space
- * to cache it, it is fetched for this one response.
+ * Handles the request block_read. Whole 64 KiB units are sent by sendfile with their checksums from the index, which
+ * the reader checks. Other ranges are copied from verified chunks (block_trust.c), with one checksum. Disk I/O runs in
+ * the disk's queue before the response is queued, so no other response waits for it. Missing data is fetched. If there
+ * is no space to cache it, it is fetched for this one response.
  *
  * A response is shorter than requested only at the end of the block's content. Holes are zeros, also beyond the end of
- * the file on disk. If the checksums do not match, the reader retries with BLOCK_VERIFY. Bundled files, and the
- * intact parts of a torn chunk, are read only here.
+ * the file on disk. If the checksums do not match, the reader retries with BLOCK_VERIFY. Bundled files, and the intact
+ * parts of a chunk with lost bytes, are read only by this request.
  */
 #include <errno.h>
 #include <sys/stat.h>
@@ -25,7 +25,7 @@
 
 static void try_read(struct worker_request *q);
 
-/* May the response carry checksums of units? Then the reader checks. */
+/* Returns whether the response may carry the stored CRC of each 64 KiB unit, so that the client verifies the data. */
 static bool by_units(const struct worker_request *q)
 {
     return !q->plain && q->length >= BLOCK_UNIT_BYTES;
@@ -48,7 +48,8 @@ static void fail(struct worker_request *q, int r)
 
 static void count_sent(struct worker_request *q, uint32_t n, bool file)
 {
-    if (rpc_peer_credentials(q->rpc->peer, &(struct net_credentials){0}) < 0) /* a unix socket is no network */
+    /* Count only bytes that cross the network, not a unix socket. */
+    if (rpc_peer_credentials(q->rpc->peer, &(struct net_credentials){0}) < 0)
         q->net->core->served_bytes += n;
     WORKER_COUNT(q->net->metrics, read_bytes, n);
     if (file)
@@ -128,7 +129,8 @@ static void respond_from_file(struct worker_request *q, const uint8_t *crcs, uin
                                         .missed = worker_request_missed(q)};
     count_sent(q, q->length, true);
     q->release =
-        (struct rpc_release){.run = file_sent, .or_zeros = true}; /* the reader notices zeros, and has us verify */
+        /* A file that ends early is sent as zeros; the client's CRC check then asks us to verify. */
+        (struct rpc_release){.run = file_sent, .or_zeros = true};
     rpc_respond_file(q->rpc, 0, msg_block_read_response_desc(), &a, q->read.fd, q->read.fd_offset, q->length,
                      &q->release);
 }
@@ -141,8 +143,8 @@ static bool file_reaches(const struct worker_request *q)
 
 /* ---- copies ----------------------------------------------------------------------------------------------------- */
 
-/* Copy the requested bytes from the file. On a disk thread, with q->read held. If the file ends early, the rest is
- * zeros, but only after the chunks were verified. Errors: -EIO they have to be verified; -ERESTART the file may have
+/* Copy the requested bytes from the file, on a disk thread, while q->read is active. If the file ends early, the rest
+ * is zeros, but only after the chunks were verified. Errors: -EIO they have to be verified; -ERESTART the file may have
  * been truncated meanwhile. */
 static int copy_work(struct worker_request *q)
 {
@@ -196,9 +198,9 @@ static void copy(struct worker_request *q)
 
 /* ---- units from the disk ---- */
 
-/* Pages count as cached while the kernel is still reading them ahead, so read a byte of the last page, which arrives
- * last. That also shows that the file is long enough. Errors: -CV_NOT_PREPARED not in memory; -ENODATA the file ends
- * early. */
+/* Check that the requested bytes are in the page cache. Pages count as cached while the kernel is still reading them
+ * ahead, so this also reads a byte of the last page, which arrives last. That also shows that the file is long enough.
+ * Errors: -CV_NOT_PREPARED not in memory; -ENODATA the file ends early. */
 static int check_in_memory(const struct worker_request *q)
 {
     const struct iovec v = {q->net->scratch, 1};
@@ -208,7 +210,8 @@ static int check_in_memory(const struct worker_request *q)
     return got < 1 && !file_reaches(q) ? -ENODATA : waits ? -CV_NOT_PREPARED : 0;
 }
 
-/* What the disk cannot read goes out as zeros. The reader notices, and has us verify. */
+/* On a disk thread: get the CRCs, and load the range into the page cache. A read error is ignored. Those bytes are sent
+ * as zeros, so the client's CRC check fails, and it asks us to verify the chunk. */
 static int load_work(struct worker_request *q)
 {
     uint8_t out[4 * CRCS_MAX];
@@ -245,7 +248,7 @@ static void send_units(struct worker_request *q)
         loaded(q, r);
 }
 
-/* ---- not to be cached ------------------------------------------------------------------------------------------- */
+/* ---- fetching without caching ---- */
 
 /* On a disk thread: q->buffer has the fetched base. Overlay it with the written data that is here. */
 static int overlay_work(struct worker_request *q)
@@ -259,7 +262,8 @@ static int overlay_work(struct worker_request *q)
         at = r > 0 ? at + (uint32_t)r : end; /* a short read ends before damaged bytes */
     }
     q->buffer_crc = crc32c(0, q->buffer, q->length);
-    /* If a writer has brought a new version meanwhile, written chunks looked absent. */
+    /* Check that no writer has brought a new version meanwhile, which would have made the written chunks look
+     * absent. */
     return q->block.epoch ? worker_block_missing_prepared(q->store, &q->block, 0, &q->missing) : 0;
 }
 
@@ -315,7 +319,7 @@ static void filled(struct worker_request *q, int r)
         q->buffer_crc = crc32c(0, q->buffer, q->length);
         return respond_from_buffer(q);
     }
-    if (r == -CV_NO_SPACE) /* a peer may have the bytes, but a random fetch queries no peer */
+    if (r == -CV_NO_SPACE) /* another worker may have the bytes, but a fetch with BLOCK_RANDOM asks none */
         q->flags &= ~(uint32_t)BLOCK_RANDOM;
     if (r == -EAGAIN || (r == -CV_NO_SPACE && !(q->flags & BLOCK_HOST_COPY)))
         fetch_directly(q);
@@ -379,8 +383,8 @@ static bool respond_with_small_block(struct worker_request *q, const struct bloc
     return is_good;
 }
 
-/* A small read from the disk takes only its units, not all of its chunk. The chunk is verified when a read finds its
- * bytes in memory. */
+/* Serve a small read by reading and verifying only its own 64 KiB units from the disk, not its whole chunk. The chunk
+ * is verified when a later read finds its bytes in memory. Returns whether q->buffer has the response. */
 static bool read_own_units(struct worker_request *q, const struct block_key *key)
 {
     const uint32_t start = q->offset / BLOCK_UNIT_BYTES * BLOCK_UNIT_BYTES;
@@ -397,7 +401,8 @@ static bool read_own_units(struct worker_request *q, const struct block_key *key
     return done;
 }
 
-/* Load the units right away, which saves a second visit to the disk's queue. */
+/* Load the requested range into the page cache while on the disk thread, which saves a second visit to the disk's
+ * queue. */
 static bool load_units(struct worker_request *q, const struct block_key *key)
 {
     if (!by_units(q) || q->missing || !begin_unchecked(q, key, q->offset, q->length))
@@ -472,7 +477,7 @@ static void try_read(struct worker_request *q)
     if (r == -CV_NOT_PREPARED && worker_request_misses(q))
         return after_find(q, 0);
     q->counted |= r == 0;
-    if (r == -ENODATA && q->requested.epoch == 0) { /* the common miss */
+    if (r == -ENODATA && q->requested.epoch == 0) { /* the common miss: an object's chunk is not cached */
         r = worker_block_missing(q->store, &q->block, worker_chunks(q->offset, q->length), &q->missing);
         if (r == 0 && q->missing)
             return after_find(q, 0);
@@ -484,7 +489,7 @@ static void try_read(struct worker_request *q)
         return fail(q, r);
     if (q->read.length == q->length)
         return units ? send_units(q) : copy(q);
-    /* The read is short. The next byte is not readable yet, beyond the stored length, or torn. */
+    /* The read is short. The next byte is not readable yet, beyond the stored length, or lost. */
     uint32_t at = q->offset + q->read.length;
     end_read(q);
     r = block_read_begin(q->store, &key, at, 1, BLOCK_READ_UNCHECKED | BLOCK_READ_UNCOUNTED, &q->read);

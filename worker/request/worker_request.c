@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The steps that all requests share: creation, a disk thread, the background loop for missing content, the response. */
+/*
+ * Runs the steps that all of a worker's requests share: creating the request, working on a disk thread, fetching
+ * missing content on the background loop, and responding.
+ */
 #include <assert.h>
 #include <stdlib.h>
 
@@ -13,9 +16,10 @@
 
 #define AGAIN_MS     5 /* pause when something was busy, longer each time */
 #define AGAIN_MAX_MS 50
-/* The longest wait on -CV_BUSY: a fill in the way of a write takes as long as its store does. */
+/* The longest wait on -CV_BUSY. A write may wait for a fetch of the same chunks, which takes as long as its store
+ * does. */
 #define BUSY_MAX_MS 30000
-#define PROGRESS_MS 5000 /* after this time, a blocked write learns whether the fill in its way advances */
+#define PROGRESS_MS 5000 /* after this time, a blocked writer is told whether the fetch that blocks it advances */
 
 /* ---- requests --------------------------------------------------------------------------------------------------- */
 
@@ -153,7 +157,7 @@ static int run_work(struct disk_task *task)
         return 0;
     r = r < 0 ? r : q->work(q);
     if (r < 0 && q->route && !q->read.block &&
-        worker_route_failed(q->route)) /* the next route leads to another volume */
+        worker_route_failed(q->route)) /* the volume has failed; a retry finds another */
         return -CV_BUSY;
     return disk_error_is_shortage(r) && !has_fallback(q) ? -CV_BUSY : r;
 }

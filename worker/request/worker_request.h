@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One network loop of a worker and the requests on it. A request for data in memory is served on the loop. Work that
- * may block runs in a disk queue (volume_queue.h) and comes back. A request for missing data waits for the background
- * loop (worker_fill.h).
+ * The state of a client's request to a worker and of its network loop, and the functions that all request handlers
+ * share. A request for data in memory is served on the loop. Work that may block runs in a disk queue (volume_queue.h)
+ * and comes back. A request for missing data waits for the background loop (worker_fill.h).
  *
  *      request ──► begin ──► response
  *                  │   ▲
  *                  ▼   │ result (and again after a pause when something was busy)
  *                disk thread ──► missing chunks ──► background loop ──► disk thread or loop again
  *
- * worker_net.c takes them from the network and gives them to worker_read.c, worker_open.c, worker_write.c, worker_holes.c,
- * worker_share.c or worker_list.c; worker_request.c has what all of those share.
+ * worker_net.c takes them from the network and gives them to worker_read.c, worker_open.c, worker_write.c,
+ * worker_holes.c, worker_share.c or worker_list.c; worker_request.c has what all of those share.
  */
 #pragma once
 
@@ -110,7 +110,7 @@ struct worker_request {
     /* Where the block is: worker_request_route(). */
     struct worker_route *route;
     struct block_store *store;
-    bool lacked_disk; /* a disk was out of service when the route was taken, so missing data may not be lost */
+    bool lacked_disk; /* a disk was out of service when the block was looked up, so missing data may come back */
 
     /* The following fields hold what the handler has found. */
     uint64_t missing; /* chunks to be fetched before the request can continue */
@@ -139,8 +139,8 @@ struct worker_request {
 /* Create a request. NULL: no memory. It ends with worker_request_done(). */
 struct worker_request *worker_request_new(struct worker_net *n);
 
-/* Take the route of q->block, unless q has it, and set q->store. It is released when q pauses, fetches or ends.
- * Errors: as worker_route_take(). */
+/* Find the volume of q->block and keep the block there (take its route), unless q has done so, and set q->store. The
+ * route is released when q pauses, fetches or ends. Errors: as worker_route_take(). */
 int worker_request_route(struct worker_request *q, bool may_block);
 void worker_request_release_route(struct worker_request *q); /* does nothing while q reads the block */
 
@@ -174,8 +174,8 @@ void worker_request_done(struct worker_request *q, int error);
 /* Returns whether the client no longer waits for the response, or will not when it is ready. */
 bool worker_request_dead(const struct worker_request *q);
 
-/* Check the block of a request, and set q->requested and q->content. Errors: -EINVAL; for an unsettled block, those of
- * worker_check_interrupted(). */
+/* Check the block of a request, and set q->requested and q->content. Errors: -EINVAL; for a block whose replicas may
+ * differ (`unsettled`), those of worker_check_interrupted(). */
 int worker_block_check(struct worker_request *q);
 /* Check that the inode was not being written at a power cut that is still unreported. Errors: -CV_NOT_OWNER a power cut
  * may have taken writes to the inode, and the leader does not know yet: use the other replicas. */
@@ -192,8 +192,8 @@ bool worker_request_misses(struct worker_request *q);
 /* The chunks that a client of this host may read in place. */
 uint64_t worker_block_readable(const struct worker_request *q, const struct block_presence *p);
 
-/* For writers and repairs: first contact under the block's epoch, if there was none. It truncates the block to
- * valid_length. On a disk thread. Errors: -CV_DATA_DAMAGED its content should be here and is not; -CV_STALE_EPOCH;
+/* For writers and repairs: begin the block's write epoch on this worker, unless it has begun. This truncates the block
+ * to valid_length. On a disk thread. Errors: -CV_DATA_DAMAGED its content should be here and is not; -CV_STALE_EPOCH;
  * -CV_BUSY; -CV_NO_SPACE. */
 int worker_block_contact(struct block_store *s, const struct rec_block *b);
 int worker_block_contact_to_write(struct block_store *s, const struct rec_block *b,
@@ -220,9 +220,10 @@ void worker_open_begin(struct worker_request *q);
 void worker_whole_begin(struct worker_request *q);
 /* Check that the client may get descriptors. Errors: -ENOTSUP not a unix socket; -CV_SESSION_UNKNOWN; -EOPNOTSUPP. */
 int worker_open_allowed(const struct worker_request *q);
-/* q->export becomes the file of q->block, held by the session. Nothing is verified. On a disk thread. */
+/* Export the data file of q->block to the request's session, and set q->export. Nothing is verified. On a disk
+ * thread. */
 int worker_open_export(struct worker_request *q);
-void worker_open_sent(struct rpc_release *release); /* for q->release: closes q->export and forgets q */
+void worker_open_sent(struct rpc_release *release); /* for q->release: closes q->export and frees q */
 void worker_release_begin(struct worker_request *q);
 void worker_keep_begin(struct worker_request *q);
 void worker_feed_begin(struct worker_request *q);
@@ -248,6 +249,7 @@ void worker_volume_list_begin(struct worker_request *q);
 void worker_change(struct worker_request *q, int (*work)(struct worker_request *),
                    void (*changed)(struct worker_request *, int));
 
-/* Work on q together with others of its kind. back() gets its result on the loop; -EAGAIN also if it has no route. */
+/* Add q to a batch of requests of its kind. back() gets its result on the loop; -EAGAIN also if its block's volume was
+ * not found. */
 void worker_batch_add(struct worker_batch *b, struct worker_request *q, worker_batch_work *work,
                       void (*back)(struct worker_request *, int));

@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The requests block_keep, block_feed and blocks_saved, by which workers share cached data across hosts. */
+/*
+ * Handles the requests by which cached data spreads between hosts. block_keep asks whether this worker will keep a copy
+ * of a block for its host's clients. block_feed asks a block's owner from which worker to copy the block. blocks_saved
+ * announces uploaded blocks and the workers that have them.
+ */
 #include "base/error.h"
 #include "worker/fill/host_copies.h"
 #include "worker/fill/reader_trees.h"

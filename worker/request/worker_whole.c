@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The request block_open_whole exports a file that the kernel reads by itself (docs/internals/client.md). The kernel
- * takes the backing file's length for the file's, and its holes for zeros. The file is exported first, so the chunks
- * that are found present stay present.
+ * Handles the request block_open_whole, which exports a fully cached file for the kernel to read by FUSE passthrough
+ * (docs/internals/client.md). The kernel takes the backing file's length for the file's, and its holes for zeros. The
+ * file is exported first, so the chunks that are found present stay present.
  *
  * - Until the host reboots, the worker may unlink that file but never punch it, because mappings outlive RELEASE.
- * - The mount waits 50 ms for it. The first open decides for the inode until the last RELEASE, also across a restart, or the kernel gives EIO.
- * - A writable open gets no backing file, since it would write ours. Nor does O_DIRECT, whose unaligned reads would give EINVAL.
+ * - The mount waits 50 ms for it. The first open decides for the inode until the last RELEASE, also across a restart,
+ *   or the kernel gives EIO.
+ * - A writable open gets no backing file, since it would write ours. Nor does O_DIRECT, whose unaligned reads would
+ *   give EINVAL.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -42,8 +44,8 @@ static bool is_whole(struct worker_request *q)
     return true;
 }
 
-/* Returns whether another file fits into the limit for passthrough. Such a file's space cannot be recalled, so writers
- * would otherwise run out of space. */
+/* Count the file against the limit for passthrough, and return whether it fits. The space of a file that the kernel has
+ * open cannot be freed, so without the limit writers would run out of space. */
 static bool has_space(struct worker_request *q)
 {
     return worker_exports_count_whole(q->net->core->exports, q->session, q->export.file_id, q->block.file_bytes,

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The requests block_fill, block_write and block_sync, on disk threads. A write goes to the file from the receive
- * buffer, or from memory shared with a client of this host. If it changes part of a chunk whose base content is not
- * here, that chunk is fetched first.
+ * Handles the requests that fetch, write and sync blocks (block_fill, block_write, block_sync), on disk threads. A
+ * write goes to the file from the receive buffer, or from memory shared with a client of this host. If it changes part
+ * of a chunk whose base content is not here, that chunk is fetched first.
  *
- * Only a writer, a repair or the master changes a written block; a reader only compares (worker_compare.h). At the *first contact* under a new
- * epoch, the worker truncates the block to the named length, and refuses older epochs from then on. block_sync fails if the worker has less of
- * a block than the writer names.
+ * Only a writer, a repair or the master changes a written block; a reader only compares (worker_compare.h). At the
+ * first request under a new epoch, the worker truncates the block to the named length, and refuses older epochs from
+ * then on. block_sync fails if the worker has less of a block than the writer names.
  */
 #include <errno.h>
 
@@ -50,15 +50,17 @@ static int spill(struct worker_request *q, int r, uint32_t bytes)
     return r ?: -CV_BUSY;
 }
 
-/* Get the block's length at a volume's failure, for requests that name no boot. More bytes may have been acknowledged
- * since they were sent. If a failed volume has lost those, they must become torn. */
+/* Raise the request's valid_length to what a failed volume had of the block, up to the write's offset. This serves
+ * requests that name no boot id: more bytes may have been acknowledged since they were sent. If the volume has lost
+ * those bytes, they must be marked as lost. */
 static void learn_length(struct worker_request *q)
 {
     uint32_t length = worker_volumes_length_at_failure(q->net->core->volumes, &q->block);
     q->block.valid_length = max(q->block.valid_length, min(length, q->offset));
 }
 
-/* Returns whether the writer's session has ended unnoticed, as all sessions of an earlier incarnation have. */
+/* Returns whether the write's epoch is revoked because the writer's session has ended. That includes all epochs from
+ * before a recovery of the masters. */
 static bool is_fenced(const struct worker_request *q)
 {
     const struct worker_core *c = q->net->core;
@@ -67,8 +69,8 @@ static bool is_fenced(const struct worker_request *q)
            worker_fences_has(c->fences, q->block.inode, q->block.epoch);
 }
 
-/* Returns whether a volume has failed since the write was sent. Only the writer knows whether the gap before the write
- * is a hole. */
+/* Returns whether the write leaves a gap before it, and the boot id has changed since it was sent. Only the writer
+ * knows whether that gap is a hole, or bytes that a failed volume has lost. */
 static bool may_hide_loss(const struct worker_request *q)
 {
     return q->boot && q->offset > q->requested.valid_length &&
@@ -86,13 +88,14 @@ static int change_work(struct worker_request *q)
     const uint32_t bytes = q->op == WORKER_OP_block_space && q->flags == BLOCK_PUNCH ? 0 : q->length;
     const uint64_t end = (uint64_t)q->block.index * q->block.block_bytes + q->offset + bytes;
     if (bytes && end > block_store_file_bytes_max(q->store))
-        return -EFBIG; /* refuse before the first contact, which would leave a written block behind */
+        return -EFBIG; /* refuse before the epoch begins, which would leave a written block behind */
     int r = worker_route_admit_write(q->route, q->block.attachment, bytes);
     if (r < 0)
         return r;
     learn_length(q);
     r = q->change(q);
-    /* The file may have been uploaded to make space for this. Only an upload gives a base a version above 1. */
+    /* If the store is full, free the file's uploaded blocks and retry: it may have been uploaded to make space for this
+     * write. A base version above 1 comes only from an upload. */
     if (r == -CV_NO_SPACE && q->block.base_version > 1 &&
         worker_volumes_outdate(q->net->core->volumes, q->block.inode, q->block.base_version) == 0)
         r = q->change(q);
