@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-fuse :/PATH MOUNTPOINT is the supervisor of a mount (fuse/supervisor/cvfs_supervisor.h). It runs this program again as the daemon, under the
- * name cv-mountd. In two containers they are `cv-fuse supervise SOCKET` and `cv-fuse serve SOCKET :/PATH MOUNTPOINT`.
+ * The main function of cv-fuse, which mounts a directory of the namespace. `cv-fuse :/PATH MOUNTPOINT` is the
+ * supervisor of a mount (fuse/supervisor/cvfs_supervisor.h). It runs this program again as the daemon, under the name
+ * cv-mountd. In two containers they are `cv-fuse supervise SOCKET` and `cv-fuse serve SOCKET :/PATH MOUNTPOINT`.
  *
  * The daemon's threads:
  *
@@ -110,8 +111,8 @@ static int join_masters(const struct option_list *masters, struct buf *out)
     return r < 0 ? r : buf_append(out, "", 1);
 }
 
-/* Puts the key file's path into the environment. A process that finishes a dead mount then finds the same key: by the
- * environment, or beside the configuration. */
+/* Puts the key file's path into the environment. A later process that commits a dead mount's last changes then finds
+ * the same key: by the environment, or beside the configuration. */
 static int name_key_file(const struct daemon *d)
 {
     const char *named = config_options(daemon_config(d), cluster)->key_file;
@@ -125,8 +126,8 @@ static int open_keys(const struct daemon *d)
         &(struct auth_ring_options){.config = daemon_config(d), .config_path = daemon_config_path(d)});
 }
 
-/* Returns the memory budget of the client library. The default of one option does not override what somebody has chosen
- * for the other. */
+/* Returns the memory budget of the client library, from the options memory_bytes of the mount and of the client. The
+ * default of one does not override an explicit value of the other. */
 static uint64_t library_bytes(const struct serving *s)
 {
     const struct config *config = daemon_config(s->d);
@@ -179,7 +180,8 @@ static int find_root(struct curvine *cv, const char *path, uint64_t *ret)
     return r < 0 ? log_error(r, "':%s'", path) : 0;
 }
 
-/* Logs the changes that are not uploaded yet. umount(8) and systemctl cannot pass such a message on. */
+/* Logs the changes that are not uploaded yet. The log is the only way to say so, because umount(8) and systemctl cannot
+ * show such a message. */
 static void say_unsaved(struct curvine *cv, const char *path)
 {
     const struct msg_writeback_status m = {.head = {.uid = geteuid(), .gid = getegid()}};
@@ -308,7 +310,8 @@ static void wait_for_leader(const struct serving *s)
         nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
 }
 
-/* Serves the mount until it ends or is handed over. A successor serves without its HTTP port rather than not at all. */
+/* Serves the mount until it ends or is handed over. A daemon that has taken over a mount keeps serving even if it
+ * cannot open its HTTP port. */
 static int run(struct serving *s, bool resumed)
 {
     int r = cvfs_link_start(&s->link);
@@ -323,7 +326,8 @@ static int run(struct serving *s, bool resumed)
                                                                .name = s->point,
                                                                .pid = s->state->session.pid,
                                                                .feature_level = META_FEATURE_LEVEL});
-    /* A container is stopped so that another can take its place. */
+    /* A container is stopped so that another can take over its mount. So commit what was written and exit without
+     * unmounting; retry if the commit fails. */
     while (!s->is_child && status == DAEMON_OK && (r = cvfs_link_leave(&s->link)) != -CV_STOPPING)
         log_warn(r, "commit what was written, retrying");
     return status;
@@ -361,8 +365,8 @@ static int serve(struct serving *s, struct supervisor_message *m)
     return status;
 }
 
-/* Keeps retrying the last changes that no master has taken. The supervisor ends now, so that nobody waits for it for a
- * day. */
+/* After the unmount, keeps retrying the last changes that no master has accepted. That may take a day, so the
+ * supervisor is told to exit now. */
 static void linger(const struct serving *s, int status)
 {
     log_warn(0, "no master took the last changes: process %d keeps trying", (int)getpid());
@@ -407,8 +411,9 @@ static struct serving serving_by(int link_fd)
 }
 
 /*
- * Started by the supervisor. A terminal or a service manager may signal both of us. The first signal stops the daemon as any other,
- * since a blocked signal is kept even if it is ignored. A second one is for the supervisor to act on.
+ * The main function of the daemon that the supervisor starts. A terminal or a service manager may signal both
+ * processes. The first signal still stops the daemon, since a blocked signal is kept even if it is ignored. A second
+ * one is for the supervisor to act on.
  */
 static int child_main(int argc, char **argv)
 {
@@ -426,7 +431,8 @@ static int child_main(int argc, char **argv)
         log_error(0, SUPERVISOR_DAEMON " is started by cv-fuse");
         return DAEMON_USAGE;
     }
-    if (m.type == SUPERVISOR_FINISH) { /* finishing a mount must work even if the configuration is broken now */
+    /* Committing a dead mount's last changes must work even if the configuration is broken now. */
+    if (m.type == SUPERVISOR_FINISH) {
         (void)setsid();
         return finish(m.fds[SUPERVISOR_STATE]);
     }
@@ -450,7 +456,8 @@ static int connect_supervisor(const char *socket)
     }
 }
 
-/* cv-fuse serve SOCKET. Takes *d. After it has finished a dead mount, it mounts anew. */
+/* The main function of `cv-fuse serve SOCKET`. Takes over *d. If the supervisor has a dead mount, this first commits
+ * that mount's last changes, and then mounts anew. */
 static int visitor_main(struct daemon **d, const char *socket, char **arguments)
 {
     for (;;) {
@@ -483,11 +490,11 @@ int main(int argc, char **argv)
     descriptors_raise_limit(DESCRIPTORS_OF_MOUNT);
     page_cache_query_under_filter();
     heap_limit_arenas();
-    heap_keep_free(4u << 20); /* keep freed memory for the contents of data samples */
+    heap_keep_free(4u << 20); /* keep freed memory, so that the buffers of small reads need no new pages */
     if (argc > 0 && strcmp(argv[0], SUPERVISOR_DAEMON) == 0)
         return child_main(argc, argv);
     if (argc > 2 && strcmp(argv[argc - 1], "-f") == 0 && cvfs_mount_given_fd(argv[argc - 2]) >= 0)
-        argv[--argc] = NULL; /* "stay in the foreground", as Apptainer tells programs of libfuse */
+        argv[--argc] = NULL; /* ignore -f ("stay in the foreground"), which Apptainer passes to programs of libfuse */
     struct daemon *d cleanup(daemon_free_p) = NULL;
     int status = daemon_new(&program, argc, argv, &d);
     if (!d)

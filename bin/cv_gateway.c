@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-gateway. Its threads:
+ * The main function of cv-gateway, which serves the namespace through S3, WebHDFS and a model hub's API. Its threads:
  *
  *      cv-gateway    main: signals, watchdog, starting and stopping
  *      MHD-worker    network: reads requests, sends responses

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-journal: one Raft voter. Threads:
+ * The main function of cv-journal, one Raft voter of the masters' replicated log. Its threads:
  *
  *      main         signals, service manager                        (conf/daemon.h)
  *      journal      the loop: master's link, timer, the core        (journal/driver/journal_driver.h, journal/link/journal_link.h)
@@ -10,7 +10,8 @@
  *      HTTP         metrics, health, status                         (conf/http.h)
  *      RocksDB's own: flush and compaction, two
  *
- * cv-journal format, join, check, dump, compare, rejoin, force-new-cluster are tools for its directory: journal/tool/journal_tool.h.
+ * cv-journal format, join, check, dump, compare, rejoin, force-new-cluster are tools for its directory:
+ * journal/tool/journal_tool.h.
  */
 #include "base/crash.h"
 #include "base/descriptors.h"

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-master. Its threads:
+ * The main function of cv-master, the daemon that keeps the namespace, and the commands that format and restore its
+ * directory. Its threads:
  *
  *      cv-master    main: signals, watchdog, starting and stopping
  *      net0..       network loops: requests in, responses out, reads, preparing mutations

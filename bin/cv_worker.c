@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-worker. Its threads:
+ * The main function of cv-worker, the daemon that stores and serves file data, and the commands that prepare its
+ * directories. Its threads:
  *
  *      cv-worker    main: signals, watchdog, starting and stopping
  *      net0..       network loops: requests in, responses out, what is in memory and page cache
  *      back         the master's connection; decides about fetches and uploads
- *      store0..     their bytes: libcurl, TLS, other workers
+ *      store0..     move the bytes of fetches and uploads: libcurl, TLS, other workers
  *      disk, disks  the queues of the volumes: what may block in a block store
  *      maintenance  housekeeping of the block store, each second
  *      check-in     gets the cluster's settings from the leader
@@ -151,8 +152,8 @@ static int format(const struct config *config, int count, char **arguments)
     return DAEMON_OK;
 }
 
-/* Waits for the masters. The masters may boot after this host. systemd starts us again after a failure, unless we fail
- * ten times in a minute. */
+/* Opens a session with the masters, and retries for 30 s, since they may boot after this host. After a failure systemd
+ * starts us again, unless we fail ten times in a minute. */
 static int await_masters(const char *masters, struct curvine **ret)
 {
     const uint64_t end_ns = clock_ns() + 30 * NS_PER_S;
@@ -170,8 +171,8 @@ static int await_masters(const char *masters, struct curvine **ret)
     }
 }
 
-/* A worker with temporary disks becomes a new one when they are all empty. The masters supply the cluster's id. Returns
- * a status. */
+/* With worker.temporary, formats the disks as a new worker if they are all empty. The masters supply the cluster's id.
+ * Returns an exit status. */
 static int format_temporary(struct daemon *d, const struct worker_options *o)
 {
     struct buf masters cleanup(buf_fini) = {0};
@@ -231,7 +232,8 @@ static int run(struct daemon *d, struct worker *w)
     settings.replace = replace_at_home;
     settings.fits = fits;
     settings.arg = w;
-    /* Load the settings first, or an enlarged cache would evict down to the size in the file. */
+    /* Load the saved cluster settings first. Otherwise a cache that they have enlarged would evict down to the size in
+     * the configuration file. */
     settings_load(&settings);
     char home[WORKER_PATH_MAX];
     home_of(w, home, sizeof(home));
