@@ -13,8 +13,9 @@
 struct account {
     struct gateway *gateway;
     struct auth_key key;
-    struct curvine *_Atomic cv;  /* the key's handle; NULL before account_connect() */
-    _Atomic uint64_t held_bytes; /* the memory that this key's requests hold for documents: exchange_hold() */
+    struct curvine *_Atomic cv; /* the key's handle; NULL before account_connect() */
+    /* The memory that this key's requests use for XML or JSON bodies and listings: exchange_hold(). */
+    _Atomic uint64_t held_bytes;
 
     struct list link; /* the lock of all accounts guards this field and the next four */
     unsigned refs;
@@ -22,7 +23,7 @@ struct account {
     bool refused, tidying;
     struct helper_job tidy;
     pthread_mutex_t connecting;
-    struct record_cache *records; /* the cache of object records; NULL before account_connect() */
+    struct record_cache *records; /* the cache of objects' ETags and headers; NULL before account_connect() */
 };
 
 struct accounts *accounts_new(struct gateway *g);

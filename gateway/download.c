@@ -57,8 +57,8 @@ static bool find_piece(struct download *d, uint64_t at, uint32_t n)
     return true;
 }
 
-/* Finds the local file for the bytes at `at`. Bytes that find_piece() finds count as read, so a probe of one byte first
- * checks whether the block is on this host. */
+/* Bytes that find_piece() finds count as read. So a lookup of one byte first checks whether the block is on this
+ * host. */
 bool download_find_piece(struct download *d, uint64_t at)
 {
     const uint64_t n = min(PIECE_BYTES - (d->offset + at) % PIECE_BYTES, d->length - at);

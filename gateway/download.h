@@ -9,8 +9,8 @@
 
 enum download_way {
     DOWNLOAD_COPY,
-    DOWNLOAD_ONE_FILE, /* `piece` is the whole range */
-    DOWNLOAD_PIECES,   /* the range is long, and `piece` is its beginning */
+    DOWNLOAD_ONE_FILE, /* sendfile() sends the whole range from one local file, which `piece` names */
+    DOWNLOAD_PIECES,   /* the range is long, and is sent from several local files; `piece` names its first bytes */
 };
 
 /* The state of one download. A zeroed struct means that there is none. */
@@ -38,8 +38,9 @@ int download_init(struct download *d, struct curvine_file *file, uint64_t offset
 /* Closes the download's file, if it has one. That blocks. */
 void download_fini(struct download *d);
 
-/* Keeps the rest of the current piece, or sets `piece` and `pin` to some bytes from position `at` of the range. Returns
- * false if no local file has those bytes now. Never blocks. */
+/* Sets `piece` to a range of a local worker's file that has the bytes from position `at` of the download, and `pin` to
+ * a reference that protects them. The rest of the current piece is kept if it is still valid. Returns false if no local
+ * file has those bytes now. Never blocks. */
 bool download_find_piece(struct download *d, uint64_t at);
 /* Consumes the first n bytes of the piece. */
 void download_advance(struct download *d, uint32_t n);

@@ -61,13 +61,13 @@ void exchange_fini(struct exchange *x);
 
 /* Connects x->account. Errors: those of account_connect(). */
 int exchange_connect(struct exchange *x);
-/* Sets the memory that the request holds for documents, which it may hold for as long as its client likes. Small
- * documents do not count. Errors: -CV_BUSY all requests together, or those of this key, would exceed their share of
- * gateway.document_bytes. */
+/* Sets how much memory the request uses for documents (XML or JSON bodies, and listings), which it may keep for as long
+ * as its client likes. Small documents do not count. Errors: -CV_BUSY all requests together, or those of this key,
+ * would exceed their share of gateway.document_bytes. */
 int exchange_hold(struct exchange *x, uint64_t bytes);
-/* Confirms that the request may get its response; call it when the work is done and synced. Errors: -CV_ACK_LOST
- * another request of the key has received the report that changes may be lost; -CV_BUSY there is no memory for the
- * response to a read. */
+/* Checks that the request may be reported as a success; call it when the work is done and synced. Errors: -CV_ACK_LOST
+ * another request of the key was told that changes may be lost, which may include this one's; -CV_BUSY there is no
+ * memory for the response to a read. */
 int exchange_confirm(struct exchange *x);
 
 /* Returns a header of the request, or NULL if it is absent. */

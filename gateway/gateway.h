@@ -47,10 +47,12 @@ struct gateway {
     struct helpers *helpers;
     struct accounts *accounts;
     struct server *server;
-    _Atomic uint64_t held_bytes; /* the memory that all requests hold for documents: exchange_hold() */
-    _Atomic int trouble;         /* the error that keeps the gateway from serving, or 0 */
+    /* The memory that all requests use for XML or JSON bodies and listings: exchange_hold(). */
+    _Atomic uint64_t held_bytes;
+    _Atomic int trouble; /* the error that keeps the gateway from serving, or 0 */
     _Atomic uint64_t undescribed_until_ms
-        [64]; /* by bucket inode: until when a bucket whose store does not respond gets no requests */
+        /* By hash of the bucket: its store failed to respond, so no object's headers are fetched until this time. */
+        [64];
     _Atomic bool stopping;
     pthread_t housekeeper;
     bool has_housekeeper;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Section "gateway" of curvine.yaml. Rows: gateway/gateway_options.def. */
+/* The options of cv-gateway: section "gateway" of curvine.yaml. Their rows are in gateway/gateway_options.def. */
 #pragma once
 
 #include "conf/options.h"

@@ -53,7 +53,8 @@ static void pinned_pages_free(struct pinned_pages *l)
     free(l);
 }
 
-/* Keeps a pin until its bytes are read. The pieces of one block have equal pins, and one of those is enough. */
+/* The ranges of one block have equal pins, so only one of them is kept. Pins of bytes that the client must have read by
+ * now are released. */
 void pinned_pages_add(struct pinned_pages *l, void *pin, uint64_t end)
 {
     struct lent *last = l->pins.n ? (struct lent *)(l->pins.p + l->pins.n) - 1 : NULL;
@@ -100,8 +101,9 @@ void pinned_backlog_init(struct pinned_backlog *all)
     list_init(&all->list);
 }
 
-/* Returns whether an ended response still needs its pins. A client that still reads gets more time. Any other is reset,
- * because the kernel would keep sending pages that are not pinned. */
+/* Returns whether an ended response still needs its references to the worker's files (pins). A client that still reads
+ * gets more time. Any other client's connection is reset, because the kernel would keep sending pages that may then
+ * change. */
 static bool must_stay_pinned(struct pinned_pages *l, uint64_t now_ms)
 {
     int queued;

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* After sendfile(), a socket refers to the pages of the worker's file, but a worker punches holes into files that
- * nobody has pinned. A struct pinned_pages therefore keeps the pins of one response until the client has read it. It
- * belongs to its connection's thread until pinned_pages_end(). Nothing here blocks. */
+/*
+ * Keeps a local worker from changing file data that a socket still refers to. After sendfile(), a socket refers to the
+ * pages of the worker's file, but a worker punches holes into files to which no client has a reference (a pin). A
+ * struct pinned_pages therefore keeps the pins of one response until the client has read it. It belongs to its
+ * connection's thread until pinned_pages_end(). Nothing here blocks.
+ */
 #pragma once
 
 #include "gateway/account.h"

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cache of object records (record_cache.h). Like the catalog, a full cache evicts only idle entries, because in a
- * shuffled epoch one record is as useful as another. */
+/*
+ * The cache of objects' ETags and headers (record_cache.h). Like the client's catalog, a full cache evicts only idle
+ * entries, because in a shuffled training epoch one entry is as useful as another.
+ */
 #include "gateway/record_cache.h"
 
 #include <pthread.h>
@@ -15,7 +17,8 @@
 #include "client/client_options.h"
 #include "wire/objects.h"
 
-/* The longest cached record has space for the checksums of parts; longer ones are fetched each time. */
+/* The longest record that is cached. It has space for the checksums of an object's parts; longer records are fetched
+ * each time. */
 #define TEXT_MAX        (17u << 10)
 #define SHARDS          16u
 #define IDLE_MS         3600000u

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A cache of the object records (wire/objects.h) that one key has read. Each entry is valid for one state of its file.
- * The catalog has no ETags, so without this cache each GET would need a request to the master. The caches of all keys
- * together may take as much memory as one catalog. Any thread may call these functions. */
+/*
+ * A cache of the ETags and headers of objects (their records, wire/objects.h) that one client key has read. Each entry
+ * is valid for one state of its file. The catalog has no ETags, so without this cache each GET would need a request to
+ * the master. The caches of all keys together may take as much memory as one catalog. Any thread may call these
+ * functions.
+ */
 #pragma once
 
 #include "client/curvine.h"

@@ -28,9 +28,10 @@
 #define BUFFER_SMALL     (16u << 10)
 #define DOWNLOAD_MAX     (256u << 10) /* a buffer of this size stays in the processor's cache */
 #define UPLOAD_MAX       (1u << 20)   /* upload buffers are large, because each costs a helper job and a request */
-/* This much of a refused body is read, or the client would miss the response. */
+/* The body of a refused request is read and dropped up to this size, because a client that is still sending would miss
+ * the response. */
 #define DROP_MAX             (16u << 20)
-#define PIECES_PER_ITERATION 16 /* after this many pieces, other connections are served */
+#define PIECES_PER_ITERATION 16 /* after this many sendfile() calls, other connections are served */
 #define DRAIN_MS             10000u
 
 struct server {
@@ -66,7 +67,7 @@ struct visit {
     char *target;    /* libmicrohttpd's buffer for the response, while a helper reads into it */
     size_t n, capacity;
     uint64_t at;       /* the position in the response */
-    uint64_t position; /* the position in a download that is sent by pieces */
+    uint64_t position; /* the position in a download that is sent from several local files */
     int64_t fetch;     /* the result of a helper's read */
 };
 
@@ -304,7 +305,8 @@ static struct MHD_Response *response_of_download(struct visit *v)
 {
     struct download *d = &v->x.download;
     int fd = d->way == DOWNLOAD_ONE_FILE ? fcntl(d->piece.fd, F_DUPFD_CLOEXEC, 0) : -1;
-    if (fd >= 0 && descriptors_are_nearly_out(fd)) /* connections need the descriptors more */
+    /* Copy instead of using sendfile(): connections need the descriptors more. */
+    if (fd >= 0 && descriptors_are_nearly_out(fd))
         fd = close_fd(fd);
     v->sent_bytes = d->length;
     if (fd >= 0 || d->way == DOWNLOAD_PIECES)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET and HEAD of a file. The Hub would redirect, but the gateway sends the bytes itself. */
+/* Serves a Hub client's GET and HEAD of a file. The Hub would redirect, but the gateway sends the bytes itself. */
 #include <fcntl.h>
 #include <inttypes.h>
 

@@ -8,7 +8,7 @@
 #include "gateway/hub/hub_call.h"
 
 #define DEPTH_MAX 64
-/* The size of the file that Git LFS keeps in place of a large one, without the digits of that one's size. */
+/* The size of a Git LFS pointer file, without the digits of the size that it names. */
 #define POINTER_BYTES 125
 
 struct walk {

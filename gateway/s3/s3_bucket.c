@@ -118,8 +118,8 @@ static void show_nothing(struct walk *w, const char *key, const struct curvine_a
 {
 }
 
-/* Removes what is not an object together with the bucket: uploads, implicit directories, and the leftovers of a crash.
- * Any other entry gives -ENOTEMPTY. With `dry`, the function only checks for such entries. */
+/* Before a bucket is deleted, removes what it has besides objects: uploads, implicit directories, and the leftovers of
+ * a crash. Any other entry gives -ENOTEMPTY. With `dry`, the function only checks for such other entries. */
 static int remove_leftovers(struct call *c, const char *path, uint64_t inode, bool dry)
 {
     struct client_listing d cleanup(client_listing_fini) = {

@@ -51,7 +51,7 @@ struct call {
     struct curvine_file *source; /* the open source file of a copy */
     uint64_t source_offset;
     const char *stored_etag; /* the ETag that the bucket gave to the object that this call has published, or NULL */
-    const char *peer_mtime;  /* the mtime that another cluster has sent: see s3_peer.h */
+    const char *peer_mtime;  /* the mtime that another cluster, using this gateway as its store, has sent (s3_peer.h) */
     bool has_new_rights;     /* the published file does not inherit the permissions of the replaced file */
     void *state;             /* the operation's state */
     void (*undo)(struct call *c); /* runs at the end of the request, if it is still set */

@@ -5,9 +5,9 @@
  * copied to a new file. A repeated request finds the upload's id in the object's record, and succeeds again.
  *
  * All parts are also copied if a gateway died during a part, or if an attachment begins between the bucket's directory
- * and the object. With --rw, parts that a full cache has staged are copied by the bucket if their sizes are equal, and
- * otherwise sent again. The bucket gets the checksum if the parts have equal sizes, fit into the cache, and number at
- * most 1,777 (CRC32), 1,230 (CRC64) or 355 (SHA-256).
+ * and the object. With --rw, parts that a full cache has uploaded to a temporary key are copied by the bucket if their
+ * sizes are equal, and otherwise sent again. The bucket gets the checksum if the parts have equal sizes, fit into the
+ * cache, and number at most 1,777 (CRC32), 1,230 (CRC64) or 355 (SHA-256).
  */
 #include <fcntl.h>
 #include <stdio.h>
@@ -34,7 +34,7 @@ struct completion {
     struct parts parts;
     const struct part **chosen;
     uint32_t count;
-    bool has_rival; /* another request has created the file "sealed" */
+    bool has_rival; /* another request is completing this upload: it has created the file "sealed" */
     uint64_t size;
     struct record record; /* the record of the new object */
 };
@@ -269,8 +269,9 @@ static int copy_in_store(struct call *c, const struct completion *m)
     return r == -EXDEV || r == -CV_SOURCE_CHANGED ? NOT_IN_PLACE : r;
 }
 
-/* Returns whether the data file can become the object. A slot beyond the last part would be truncated, but the upload
- * must stay intact in case the completion fails. */
+/* Returns whether the upload's sparse data file (s3_staging.h) can become the object. It cannot if it holds a part
+ * beyond the last listed one: that part would be truncated, but the upload must stay intact in case the completion
+ * fails. */
 static bool fits_data_file(const struct completion *m)
 {
     const uint64_t length = m->chosen[0]->size;
@@ -322,8 +323,8 @@ static bool is_result(struct call *c, const char *path, struct object *ret)
            equals(fields_get(&ret->record.fields, FIELD_UPLOAD), param_of(c->x, "uploadId"));
 }
 
-/* Builds the object from its parts. Only the first request that completes the upload may use the data file. It reloads
- * the parts, because slots could be taken until now. */
+/* Builds the object from its parts. Only the first request that completes the upload may use the shared data file. That
+ * request reloads the parts, because new ones could begin until it created the file "sealed". */
 static int assemble(struct call *c, struct completion *m)
 {
     const char *temporary = upload_temporary_path(c, &m->upload);

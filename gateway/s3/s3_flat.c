@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The flat listing of an attached bucket (s3_flat.h). Azure and Google have none here. For an access key that is not
- * root, each object dir/ costs a HEAD. Such a key lists through the cache instead while the cluster writes below the
- * prefix. */
+/*
+ * Reads the flat listing (LIST without a delimiter) of an attached bucket, for ListObjects (s3_flat.h). Azure and
+ * Google have none here. For an access key that is not root, each object dir/ costs a HEAD. Such a key lists through
+ * the cache instead while the cluster writes below the prefix.
+ */
 #include "gateway/s3/s3_flat.h"
 
 #include <inttypes.h>
@@ -23,8 +25,8 @@ static int fetch_page(struct flat *f, const char *after)
     return response.more && !response.objects.count ? -EOPNOTSUPP : 0;
 }
 
-/* Makes a listed object the current one. If the store's ETags are not of S3's form, an object needs an inode to get
- * one. */
+/* Makes a listed object the current one. Errors: -EOPNOTSUPP its key does not fit, or the store's ETag is not of S3's
+ * form, so that the object needs an inode to get one. */
 static int take_object(struct flat *f, const struct rec_listed_object *o)
 {
     snprintf(f->key, sizeof(f->key), TEXT_FMT, TEXT_ARG(o->key));

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the flat listing of an attached bucket, one page at a time, on a helper thread. With --rw, an import costs a
- * LIST for each directory and a HEAD for each object. So a walk gets the keys of directories that have not been
- * imported from this listing. Nothing of those directories is cached, so no GET returns an older object than the
- * listing did. */
+/*
+ * Reads the flat listing (LIST without a delimiter) of an attached bucket, one page at a time, on a helper thread. With
+ * --rw, an import costs a LIST for each directory and a HEAD for each object. So a walk gets the keys of directories
+ * that have not been imported from this listing. Nothing of those directories is cached, so no GET returns an older
+ * object than the listing did.
+ */
 #pragma once
 
 #include "gateway/s3/s3_object.h"

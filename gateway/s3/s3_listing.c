@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ListObjects, ListObjectsV2 and ListObjectVersions. Each object has the one version "null". */
+/* Serves the S3 listings ListObjects, ListObjectsV2 and ListObjectVersions. Each object has the one version "null". */
 #include "gateway/s3/s3_operations.h"
 #include "gateway/s3/s3_walk.h"
 

@@ -133,7 +133,7 @@ int s3_copy_part(struct call *c)
     struct object *source = NULL;
     uint64_t length;
     const int opened = s3_find_source(c, false, &from, &source);
-    /* Errors come in the same order as at S3. */
+    /* Report the errors in the same order as S3 does. */
     int r = c->fault.code == S3_InvalidArgument ? opened : upload_find(c, &u);
     if (r < 0 || (r = opened) < 0 || (r = read_source_range(c, source->size, &c->source_offset, &length)) < 0)
         return r;

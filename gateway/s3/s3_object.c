@@ -169,7 +169,8 @@ static void take_facts(const char *facts, struct tag *t)
     take_etag(end + (*end == ' '), t->other_etag);
 }
 
-/* Returns an object's ETag and checksum. In mode fs a client gets its ETag before the store has one. */
+/* Returns an object's ETag and checksum. An object may have two ETags, because in mode fs a client gets one before the
+ * store has its own. */
 struct tag tag_of(const struct curvine_attr *attr, const char *text)
 {
     struct tag t = {.time_ns = attr->mtime_ns, .storage_class = object_class_name(0)};
@@ -257,7 +258,7 @@ void place_escape(struct call *c, struct place *at)
         files_path_fault(text_in(&escaped)))
         return;
     if (at->path && ufs_path_to_key(plain, &key) < 0 && files_stat(c->cv, at->path, &(struct curvine_attr){0}) == 0)
-        return; /* a mount has created this name, so the name is the key itself */
+        return; /* a mount has created a file with exactly this name, so use it without escaping */
     at->path = arena_printf(c->arena, "%s/" TEXT_FMT, at->bucket_path, TEXT_ARG(text_in(&escaped)));
     if (!at->directory && !strstr(at->path, "/%~.") && !strstr(at->path, "/%~>"))
         at->fault = NULL;
@@ -604,7 +605,7 @@ int object_publish_copy(struct call *c, const struct curvine_attr *source, const
                         const struct condition *when)
 {
     struct buf text cleanup(buf_fini) = {0};
-    /* The bucket's copy cannot set other rights. */
+    /* Let the gateway copy instead if the new file needs other permissions, which the bucket's own copy cannot set. */
     if (peer_needs_rights(c, &record->fields) || object_copy_mode(source) != DEFFILEMODE)
         return -EXDEV;
     c->has_new_rights = peer_mode(c, &record->fields);
@@ -652,7 +653,8 @@ void object_prune(struct account *a, const char *top, const char *path)
         const bool may_go = *record.tag ? equals(record.tag, TAG_IMPLICIT) : q.attr.flags & ATTR_IN_BUCKET;
         if (!may_go)
             return;
-        /* The master lists a parent before its first change, and may then find that the directory is gone. */
+        /* A missing directory is no error: the master lists a parent before its first change, and may then find that
+         * the directory is gone. */
         r = directory_prune(a->cv, above);
         if (r < 0 && !files_is_missing(r))
             return;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How objects are stored. An object is a regular file, or a directory if its key ends with a slash. Its *record*
- * (attachment/object_record.h) holds the metadata that a file has no place for. An attached bucket gets the record with
- * the object. For an object that comes from the bucket, the record is fetched once.
+ * How the gateway stores S3 objects in the namespace. An object is a regular file, or a directory if its key ends with
+ * a slash. Its *record* (attachment/object_record.h) holds the metadata that a file has no place for. An attached
+ * bucket gets the record with the object. For an object that comes from the bucket, the record is fetched once.
  *
  * A write through a mount invalidates the record. Without a record, the ETag is that of the file's object in an
  * attached bucket, or is derived from inode and version. A directory is an object if it was PUT, or if it is empty and
@@ -25,7 +25,9 @@
 struct record {
     const char *tag;
     struct fields fields;
-    const char *shown; /* after record_parse(): the record's tag with its facts (attachment/object_record.h) */
+    /* After record_parse(): the record's tag, plus what the bucket reports of the object
+     * (attachment/object_record.h). */
+    const char *shown;
 };
 
 /* Parses an object's record. It modifies `text`, and keeps pointers into it. */
@@ -34,9 +36,10 @@ int record_get(struct account *account, const struct curvine_attr *attr, struct 
 void record_format(const struct record *record, struct buf *out);
 /* Stores a record with an inode. flags: those of setxattr(2). */
 int record_put(struct curvine *cv, uint64_t inode, const struct record *record, uint32_t flags);
-/* Like record_put(), for the object of this call. Also applies the permissions that a peer requests (s3_peer.h). */
+/* Like record_put(), for the object of this call. Also applies the permissions that another cluster requests
+ * (s3_peer.h). */
 int record_apply(struct call *c, uint64_t inode, const struct record *record, uint32_t flags);
-/* Sets tag and checksum. kind may be CHECKSUM_NONE. */
+/* Sets the record's ETag and checksum. kind may be CHECKSUM_NONE. */
 void record_describe(struct record *record, struct arena *a, const char *etag, enum checksum_kind kind,
                      const char *checksum);
 /* Returns whether the field is about storage class or encryption. A copy does not inherit those, and only an attached
@@ -57,7 +60,8 @@ struct tag {
 };
 
 struct tag tag_of(const struct curvine_attr *attr, const char *text);
-/* Returns the tag for this client. A peer reads the permissions again when the time changes, so a peer gets the ctime. */
+/* Like tag_of(), for this call's client. Another cluster (s3_peer.h) reads the permissions again only when the time
+ * changes. So it gets the ctime, unless an attached bucket has the object. */
 struct tag tag_for(const struct call *c, const struct curvine_attr *attr, const char *text);
 /* Returns whether the header lists the ETag or is "*". */
 bool etag_matches(const char *header, const char *etag);
@@ -92,8 +96,9 @@ int object_find(struct call *c, struct place *at, struct object *ret);
 int object_open(struct call *c, struct place *at, struct object *ret);
 /* Like object_find(), but sends no request to an attached bucket. */
 int object_peek(struct call *c, struct place *at, struct object *ret);
-/* Fetches the object's tags from the bucket, after setting them to `tags` if that is not NULL. Unsaved content that
- * inherits from an object waits for its upload, or is refused. Errors: -ENODATA the object is not saved in a bucket. */
+/* Fetches the object's S3 tags from the bucket, after setting them to `tags` if that is not NULL. If the file has
+ * unsaved content that inherits its metadata from an object, this waits for the upload, or refuses the request. Errors:
+ * -ENODATA the object is not saved in a bucket. */
 int object_sync_tags(struct call *c, struct object *o, const char *tags);
 /* Returns the ETag that the header names, among all ETags that the object's content has had, or NULL. */
 const char *object_etag_in(struct call *c, const struct object *o, const char *header);

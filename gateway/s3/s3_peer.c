@@ -30,8 +30,8 @@ static bool is_set_aside(const struct call *c)
     return strstr(c->at.path, "/" WRITEBACK_STAGING);
 }
 
-/* Returns the permissions for a file that has the wrong owners. The access key keeps its access, and the others get
- * what everybody was meant to have. */
+/* Returns the permissions for a file that cannot get the requested owners. The access key keeps its access. Group and
+ * others get at most the rights that both were meant to have. */
 static uint32_t narrow_permissions(const struct call *c, uint32_t mode)
 {
     const uint32_t of_all = is_set_aside(c) ? 0 : mode & mode >> 3 & S_IRWXO;
@@ -111,7 +111,8 @@ static int set_rights(struct call *c, uint64_t inode, struct rights wanted)
     int r = files_do(c->cv, .op = CURVINE_SETATTR, .inode = inode, .uid = wanted.uid, .gid = wanted.gid,
                      .mode = wanted.mode & bits,
                      .valid = CURVINE_SET_UID | CURVINE_SET_GID | (S_ISLNK(wanted.mode) ? 0 : CURVINE_SET_MODE));
-    /* Only root can continue with a file that its owner cannot read and write. */
+    /* Check that the access key can still read and write the file. Only root can, if the mode denies that to the
+     * owner. */
     if (r == 0 && ~wanted.mode & (S_IRUSR | S_IWUSR))
         r = files_do(c->cv, .op = CURVINE_ACCESS, .inode = inode, .mode = R_OK | W_OK);
     return r;

@@ -13,18 +13,19 @@
 
 /* Returns whether an inode of this type is an object with content. */
 bool peer_is_file(const struct call *c, uint32_t mode);
-/* Returns whether the directory is shown as an object even if keys lie below it. Otherwise the peer would not learn its
- * rights. */
+/* Returns whether the directory is shown as an object even if keys lie below it. Another cluster needs that object to
+ * learn the directory's permissions. */
 bool peer_shows_directory(const struct call *c, const struct curvine_attr *attr, const char *tag);
 
-/* Sets the response headers for mode, owner and time. Here and below, `fields` are those of a record. */
+/* For another cluster, sets the response headers for mode, owner and time. Here and below, `fields` are those of an
+ * object's record. */
 void peer_reply(struct call *c, const struct curvine_attr *attr, const struct fields *fields);
 /* Returns the st_mode that the fields request, or 0. */
 uint32_t peer_mode(const struct call *c, const struct fields *fields);
 /* Returns whether the fields request other rights than a new file of root has. */
 bool peer_needs_rights(const struct call *c, const struct fields *fields);
-/* Applies the rights to the directory, file or draft that is or will be at c->at. Removes the fields that the inode now
- * represents. */
+/* Applies the requested mode and owners to the inode that is or will be at c->at: a directory, a file, or an unnamed
+ * file. Removes the fields that the inode now represents. */
 int peer_give_rights(struct call *c, uint64_t inode, struct fields *fields);
 /* Applies the mtime. Call this after peer_give_rights(), once the inode has its name. */
 void peer_give_time(struct call *c, const struct curvine_attr *attr);

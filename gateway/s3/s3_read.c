@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GetObject, HeadObject and GetObjectAttributes. */
+/* Serves the S3 requests that read an object: GetObject, HeadObject and GetObjectAttributes. */
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -104,7 +104,7 @@ static void reply_description(struct call *c, const struct object *o, bool whole
     exchange_reply(x, "content-type", type && !as_stored ? type : "binary/octet-stream");
     exchange_reply(x, "Accept-Ranges", "bytes");
     exchange_reply(x, FIELD_CLASS, o->tag.storage_class);
-    fields_for_each (f, &o->record.fields) /* anybody who may write the file could have set these fields */
+    fields_for_each (f, &o->record.fields) /* filter the fields: anybody who may write the file could have set them */
         if (object_header_is_kept(text_of(f->name)) && !(o->tag.saved && equals(f->name, FIELD_CLASS)))
             exchange_reply(x, f->name, f->value);
     peer_reply(c, &o->attr, &o->record.fields);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The staging directories of multipart uploads, and their parts (s3_staging.h). */
+/* Creates, finds and removes the hidden directories of multipart uploads, and stores their parts (s3_staging.h). */
 #include "gateway/s3/s3_staging.h"
 
 #include <fcntl.h>
@@ -234,7 +234,8 @@ struct writing_part {
     uint64_t slot; /* the slot's inode; 0: the part gets a separate file */
 };
 
-/* Frees the slot of a part that has failed. After a failed close, writes may still arrive, so the slot stays taken. */
+/* Frees the place (slot) of a failed part in the shared data file. If the close fails, writes may still arrive, so the
+ * slot stays taken. */
 static void release_slot(struct call *c)
 {
     const struct writing_part *w = c->state;
@@ -242,7 +243,8 @@ static void release_slot(struct call *c)
         (void)files_do(c->cv, .op = CURVINE_UNLINK, .path = w->slot_path);
 }
 
-/* Takes the part's slot in the data file (s3_staging.h). Also returns 0 if the slot is not available. */
+/* Reserves the part's place (slot) in the shared data file, and opens that file (s3_staging.h). If the slot is taken or
+ * the upload is being completed, it returns 0 and leaves w->slot at 0. */
 static int take_slot(struct call *c, const struct upload *u, uint32_t number, struct writing_part *w)
 {
     struct payload *p = &c->payload;
@@ -267,9 +269,9 @@ static int take_slot(struct call *c, const struct upload *u, uint32_t number, st
     return 0;
 }
 
-/* Returns whether the part goes into a data file (s3_staging.h). A data file that a full cache uploads is stored with
- * its holes. So a last part of another length gets no data file, and no part does once the upload has three lengths. An
- * empty data file records a length. */
+/* Returns whether the part goes into the shared sparse file for parts of its length (s3_staging.h). If a full cache
+ * uploads such a file, its holes take space in the bucket. So a last part of another length gets a separate file, and
+ * so does every part once the upload has three lengths. An empty data file records that a length has occurred. */
 static bool suits_data_file(struct call *c, const struct upload *u, uint32_t number)
 {
     struct client_listing d cleanup(client_listing_fini) = {

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How multipart uploads are stored, so that any gateway can serve any request, and completing needs no copy.
+ * How the gateway stores unfinished S3 multipart uploads in the namespace, so that any gateway can serve any request,
+ * and completing needs no copy.
  *
  *      HOME/.curvine-uploads/ID/    an upload. Its record has the key, and the metadata of the future object
  *          data-L                   sparse: part n of length L lies at (n - 1) * L
  *          00007.slot               empty: part 7 is being written into a data file; with a record: the part is complete
  *          00007.part               part 7 in a separate file: it is small or of another length, or its slot was taken.
- *                                   This file overrides the slot. With --rw it may be empty, and name a range of another object,
- *                                   which the bucket will copy
+ *                                   This file overrides the slot. With --rw it may be empty, and name a range of
+ *                                   another object, which the bucket will copy
  *          sealed                   a request is completing the upload: no more slots are taken
  *      HOME/.curvine-uploads/gone-ID/    completed or aborted, and being removed
  *
@@ -52,7 +53,8 @@ uint64_t upload_began_ns(const char *id);
 /* Removes the expired uploads in the staging directory of HOME, or everything if `all`. */
 void staging_tidy(struct account *a, const char *home, bool all);
 
-/* Sets the payload's file and offset for a part of the payload's length. The call's `undo` releases the slot. */
+/* Chooses the file and offset that receive a part of the payload's length, and sets them in the payload. If the part
+ * takes a slot in the shared data file, the call's `undo` releases that. */
 int part_begin(struct call *c, const struct upload *u, uint32_t number);
 /* Records the part as complete. Call this after payload_end(). */
 int part_end(struct call *c);
@@ -65,8 +67,8 @@ int part_refer(struct call *c, const struct upload *u, const struct curvine_attr
 struct part {
     uint32_t number;
     uint64_t size, time_ns;
-    uint64_t inode;     /* the inode of the part's separate file; 0: the part is in its slot */
-    uint64_t slot_size; /* the size of the data in the part's slot; 0: none */
+    uint64_t inode;     /* the inode of the part's separate file; 0: the part is in the upload's shared data file */
+    uint64_t slot_size; /* the bytes that the part has in a shared data file; 0: none */
     bool refers;        /* the part refers to another object, whose inode and version these fields have */
     uint64_t version, offset;
     enum checksum_kind kind;
@@ -76,7 +78,7 @@ struct part {
 struct parts {
     struct buf all; /* an array of struct part, sorted by number */
     uint32_t count;
-    bool writing; /* a part is still being written: its slot has no record */
+    bool writing; /* a part is still being written into a shared data file */
 };
 
 int parts_load(struct call *c, const struct upload *u, struct parts *ret);

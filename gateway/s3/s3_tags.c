@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The tags of objects and buckets. A record stores them in the format of the header x-amz-tagging. */
+/*
+ * Serves the S3 tagging of objects and buckets. The tags are stored in the object's record, in the format of the header
+ * x-amz-tagging.
+ */
 #include <ctype.h>
 
 #include "base/error.h"
@@ -102,7 +105,8 @@ int s3_get_tags(struct call *c)
     struct buf out cleanup(buf_fini) = {0};
     struct fields tags = {0};
     struct object o;
-    int r = find_and_query(c, NULL, &o, &(int){0}); /* no listing shows that others have changed the tags */
+    /* Always ask the bucket: no listing shows that others have changed the tags. */
+    int r = find_and_query(c, NULL, &o, &(int){0});
     if (r < 0)
         return r;
     const char *text = fields_get(&o.record.fields, FIELD_TAGS);

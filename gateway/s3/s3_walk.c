@@ -9,7 +9,8 @@
 #define ENOUGH 1
 #define ODD    "%~" /* the prefix of an escaped name */
 
-/* A directory whose keys come later in the order. The name of each held directory is a prefix of the next one's name. */
+/* A directory that is held back, because its keys come later in S3's order. The name of each such directory is a prefix
+ * of the next one's name. */
 struct held {
     struct curvine_attr attr;
     char name[FILES_NAME_MAX + 1], tag[FILES_NAME_MAX + 1];
@@ -133,8 +134,8 @@ static int lookup_directory(struct walk *w, const char *key, struct curvine_attr
     return r;
 }
 
-/* The walk resumes at the name `first`. That name, and each prefix of it that ends before a byte below '/', may be a
- * directory whose keys are still to come. */
+/* When a walk resumes at the name `first`, holds back the earlier directories whose keys are still to come. Those can
+ * be `first` itself, and each prefix of it that ends before a byte below '/'. */
 static int hold_passed(struct level *l, struct text first, size_t least)
 {
     struct call *c = l->w->call;
@@ -186,7 +187,8 @@ static int find_start(struct level *l, const char *start, char ret[FILES_NAME_MA
     return hold_passed(l, first, strlen(start));
 }
 
-/* Begins a listing of the directory at its start. Only then does the master compare a directory with its store. */
+/* Reads the directory's first entry, unless the request continues a listing. The master compares a directory with its
+ * store only when a listing begins at its start. */
 static int begin_listing(struct walk *w, uint64_t directory)
 {
     struct client_listing d cleanup(client_listing_fini) = {.cv = w->call->cv, .inode = directory, .page_max = 1};
@@ -276,7 +278,8 @@ static int walk_flat(struct walk *w, const struct curvine_attr *attr, size_t at)
         any = true;
         if (is_utf8(key) && show(w, &f->attr, f->tag) == ENOUGH)
             return ENOUGH;
-        /* The next key would cost a further page. */
+        /* Report the listing as truncated without looking for the next key, which would cost another page from the
+         * bucket. */
         if ((w->truncated = w->count == w->limit && !f->rest.count && !f->is_last_page))
             return ENOUGH;
     }

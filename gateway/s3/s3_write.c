@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* PutObject, CopyObject and the deletes. Content goes to an unnamed file, which is either published whole or removed
- * with its session. With --rw, a copy shows the Expires and the checksum of its source, although MinIO drops them. */
+/*
+ * Serves the S3 requests PutObject, CopyObject, DeleteObject and DeleteObjects. Content goes to an unnamed file, which
+ * is either published whole or removed with its session. With --rw, a copy shows the Expires and the checksum of its
+ * source, although MinIO drops them.
+ */
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -27,8 +30,8 @@ struct writing {
 
 /* ---- PUT ---- */
 
-/* The leader purges a closed file only in the background. Until then its bytes would count against the quota of the
- * next PUT, so the file is truncated. */
+/* Truncates the file of a PUT that failed for lack of space. The leader purges a closed file only in the background,
+ * and until then its bytes would count against the quota of the next PUT. */
 static void truncate_after_no_space(struct call *c)
 {
     enum { INSUFFICIENT_STORAGE = 507 };
@@ -195,7 +198,7 @@ static int check_source_record(struct call *c, struct writing *w)
         return 0;
     if (same ? !w->new_metadata : may_lack_headers(o) && !(w->new_metadata && w->new_tags)) {
         int r = object_sync_tags(c, o, NULL);
-        /* The copy itself detects a replaced source. */
+        /* Ignore a replaced source here, because the copy itself detects that. */
         const bool replaced = r == -CV_STALE_IDENTITY || (r == -ESTALE && !same);
         if (r < 0 && r != -ENODATA && !replaced)
             return r;
@@ -413,7 +416,7 @@ static int delete_listed(struct call *c, struct buf *out)
             place_escape(c, &at);
         if (r == 0 && (r = delete_key(c, &at, xml_text(e, "ETag"))) == 0 && quiet)
             continue;
-        if (cv_error_errno(r) == ETIMEDOUT) /* each further key would wait as long */
+        if (cv_error_errno(r) == ETIMEDOUT) /* give up: each further key would wait as long */
             return r;
         put(out, r < 0 ? "<Error>" : "<Deleted>");
         xml_put(out, "Key", key);

@@ -127,7 +127,7 @@ static void on_end(struct exchange *x)
     struct web_call *c = x->call;
     int r = c->route->run(c);
     if (r == 0 && (r = exchange_confirm(x)) < 0)
-        x->status = 0; /* the response is withdrawn */
+        x->status = 0; /* withdraw the response, so that the error replaces it */
     finish_step(c, r);
 }
 

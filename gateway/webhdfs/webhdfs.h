@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * WebHDFS, as Hadoop's HttpFS serves it: one address for names and content. Its root is gateway.root. The files, from
- * the top down:
+ * Serves the namespace through WebHDFS, as Hadoop's HttpFS does: one address for names and content. Its root is
+ * gateway.root. The files, from the top down:
  *
  *      webhdfs.c           authentication, and the choice of the operation
  *      webhdfs_content.c   reading and writing
