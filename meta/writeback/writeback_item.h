@@ -441,8 +441,8 @@ enum writeback_writers writeback_writers_read(const struct writeback_item *t);
 /* Should an upload that begins now be protected from writers? If not, the next change cancels the upload, and the
  * writer never waits. */
 bool writeback_state_is_needed(const struct writeback_item *t);
-/* Notes the start of an attempt to upload a regular file. With `needed`, writers must preserve what the upload reads.
- * Writes no row. */
+/* Notes the start of an attempt to upload a regular file. With `needed`, writers must preserve what the upload reads,
+ * unless the file has blocks and an active writer that no notice reaches. Writes no row. */
 void writeback_hold_begin(struct writeback_item *t, bool needed);
 /* Reads from the worker's report which blocks it has copied aside. Responds with the blocks that waiting writers want
  * copied next. */
@@ -455,8 +455,8 @@ uint64_t writeback_emptied_ns(const struct writeback_item *t);
 /* Has a program emptied the file, and not closed it yet? */
 bool writeback_is_rewritten(const struct writeback_item *t);
 bool writeback_waits_for_close(const struct writeback_item *t);
-/* Records that a needed upload is postponed because a program is rewriting the file. The next truncation then waits for
- * that upload to begin. */
+/* Call this when a needed upload is postponed. If the reason is that a program is rewriting the file, the next
+ * truncation waits for that upload to begin. */
 void writeback_await_rewrite(const struct writeback_item *t);
 /* May this handle's close finalize the file? It may not while another handle is rewriting the file, unless this one
  * takes part in the rewrite. */
