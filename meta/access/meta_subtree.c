@@ -171,8 +171,8 @@ static int check_named(struct run *u, uint16_t type, uint64_t inode)
 }
 
 /*
- * Checks a request that names an attachment. An attachment above the subtree is allowed for requests about its trash
- * and write-back, since those have entries of the subtree too.
+ * Checks a request that names an attachment. The trash and the write-back of an attachment above the subtree have
+ * entries of the subtree too. So the caller may use that trash, list and flush the unsaved changes, and retry one file.
  */
 static int check_attachment(struct run *u, uint16_t type, uint32_t attachment)
 {

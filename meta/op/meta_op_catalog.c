@@ -53,8 +53,9 @@ static int read_readable(struct run *u, uint64_t id, struct meta_inode *ret)
 }
 
 /*
- * Returns the longest time for which a catalog may keep the directory. A caller that is confined to a subtree gets only
- * one lease term, because a directory may leave the subtree without a notice about its files.
+ * Returns the longest time for which a catalog may keep the directory. Outside read-only attachments, a caller that is
+ * confined to a subtree gets only one lease term, because a directory may leave the subtree without a notice about its
+ * files.
  */
 static uint64_t fresh_max_ns(const struct run *u, const struct meta_inode *dir)
 {

@@ -492,8 +492,8 @@ static int commit_read(struct run *u, const struct meta_inode *i, const struct m
 }
 
 /*
- * Records what a commit says about a block's replicas. min_epoch is raised only if no other grant came in between,
- * since the row may then name workers that never got the writer's version.
+ * Records what a commit says about a block's replicas. min_epoch is raised only if no other grant came in between.
+ * After such a grant, the row may name workers that never got the writer's version.
  */
 static void commit_replicas(const struct run *u, const struct rec_written_length *w, struct meta_extent *row)
 {

@@ -120,7 +120,7 @@ static int check_stop(struct run *u, uint64_t inode, uint32_t index, const struc
         const bool counts = replica_counts(u->m, row->replicas[k]);
         const bool stops = is_stopped(u->q->message.stop_check.stopped, row->replicas[k]);
         const unsigned state = replica_state(u->m, row->replicas[k]);
-        /* A worker with a failed disk counts as up, since it may still serve the last replica. */
+        /* A worker that is to stop counts as up even with a failed disk, since it may still serve the last replica. */
         up += counts || (stops && state & META_WORKER_FAILED);
         left += counts && !stops;
         down += !counts && state & META_WORKER_IN;

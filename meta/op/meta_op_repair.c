@@ -266,7 +266,7 @@ static int adopt(struct repair *p)
     } else {
         i->parent = p->parent.id;
         quota_follow(u, i, &p->parent);
-        /* Make the file private, since its lost directory may have kept others out. */
+        /* An inode that cannot return to its directory becomes private: that directory may have kept others out. */
         i->mode &= home ? ~0u : ~(uint32_t)(S_IRWXG | S_IRWXO);
         put_changed(u, i);
         put_name(u, i->parent, name, i->id, (uint8_t)IFTODT(i->mode));

@@ -64,8 +64,8 @@ static int may_xattr(const struct meta_caller *c, const struct meta_inode *i, en
 }
 
 /*
- * Is this the kernel's removal of security.capability before a write, a truncation or a change of owner? It needs no
- * privilege, since whoever may do one of these could remove the capabilities anyway.
+ * Is this a removal of security.capability that needs no privilege? The file's owner and its writers need none. The
+ * kernel removes it in their name before a write, a truncation or a change of owner, so they could remove it anyway.
  */
 static bool drops_capability(const struct run *u, const struct meta_inode *i, struct text name)
 {

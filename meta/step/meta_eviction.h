@@ -35,8 +35,9 @@ void eviction_attach(struct run *u, uint64_t directory);
 int eviction_check_new(struct run *u, const struct meta_inode *dir);
 /* After a change of size: keep track of the attachment's largest file. */
 void eviction_resized(struct run *u, const struct meta_inode *i);
-/* Returns how many of the `used` bytes count against the limit. The attachment's largest file counts only in part, or
- * not at all, while it is open. */
+/* Returns how many of the `used` bytes count against the limit. One large, open file may count less than its size. It
+ * does not count at all if it exceeds the limit by itself. Otherwise it counts for at most a quarter of the limit while
+ * it is open for writing. */
 uint64_t eviction_counted(const struct meta *m, uint32_t attachment, uint64_t used);
 /* After an open: advance the file's atime and put its row, unless the atime is recent. */
 void eviction_opened(struct run *u, struct meta_inode *i);

@@ -126,8 +126,8 @@ int provisional_admit(struct run *u, const struct session *s)
 /* --- which changes may be provisional --- */
 
 /*
- * Changes are not acknowledged early in mode cache, where calls may wait for the store, or where the attachment demands
- * the ack mode `quorum`.
+ * Changes are not acknowledged early in three kinds of attachment: those whose store is authoritative, those in which
+ * calls may wait for the store, and those that demand the ack mode `quorum`.
  */
 bool attachment_allows_early(const struct run *u, uint32_t attachment)
 {

@@ -90,7 +90,7 @@ struct handle {
     bool yielded;           /* the handle must not write before it gets the write lease */
     bool lost_write_lease;  /* the write lease was revoked, and the session has not requested or yielded it since */
     bool overwrites;        /* the session may change existing bytes unannounced (meta_overwrite.h) */
-    bool made;              /* this leader opened the handle when it created the file, perhaps provisionally */
+    bool made;              /* this leader opened the handle as it created a newborn (meta_provisional.h) */
     bool orphan;            /* the inode lost its last name while the handle was open */
     bool unclaimed;         /* a former daemon of the mount had the handle, and the present one has not reasserted it */
 };
