@@ -194,7 +194,7 @@ int link_notify_app(struct journal_link *l)
     bool fit = should_lead(l);
     if (fit || link_lease_end(l))
         s->core_can_lead = fit;
-    /* A disk problem makes the node reluctant: it can still lead, but only if no other can. */
+    /* A node with a disk problem can still lead, but should not. It is reluctant if it gives errors, else slow. */
     bool reluctant = !s->core_can_lead && is_able(l);
     journal_driver_reluctant(l->driver, reluctant && gives_errors(l), reluctant && !gives_errors(l));
     return journal_driver_applied(l->driver, s->applied, s->flushed, s->core_can_lead || reluctant);

@@ -148,7 +148,7 @@ static rocksdb_readoptions_t *scan_options(void)
     return o;
 }
 
-/* open_to_write() and its read-only counterpart open the database. They return RocksDB's error, or NULL. */
+/* open_to_write() and open_to_read() open the database. They return RocksDB's error, or NULL. */
 static char *open_to_write(const char *dir, struct journal_db *d)
 {
     char *error = NULL;
