@@ -27,8 +27,9 @@ enum { HELD_BYTES = 64 << 20 };
  * compaction, and for a snapshot's second database. */
 enum { DISK_BYTES_A_NAME = 400 };
 
-/* Returns the most names that the disk can hold. If other programs fill the disk, it returns 0, so that the leader
- * forgets all the names that it can. That begins before the leader has to refuse new names. */
+/* Returns the limit on names: the option names_max, or else what the disk can hold. If the disk is running out of
+ * space, for example through other programs, it returns 0, so that the leader forgets all the names that it can. That
+ * begins before the leader has to refuse new names. */
 static uint64_t names_max_of(const struct master_applier *s, const struct statvfs *fs)
 {
     if (s->core->disks_low || s->core->disk_free / 2 < s->options->disk_reserve_bytes)

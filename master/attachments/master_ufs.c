@@ -382,8 +382,8 @@ void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params
 {
     for (unsigned i = 0; i < c->host.count; i++)
         master_ufs_check_add(c, params, c->host.params[i].name, c->host.params[i].value);
-    /* If the store is another Curvine cluster, show its files' permissions. Its private files would otherwise be public
-     * here. */
+    /* A new read-only attachment of another Curvine cluster shows that cluster's permissions. Its private files would
+     * otherwise be public here. */
     if (c->is_new && c->is_cluster && !c->writes)
         master_ufs_check_add(c, params, "attributes", "metadata");
     else

@@ -472,8 +472,9 @@ static int lookup_key(struct import_lookup *k)
 }
 
 /* Returns whether a cached page or speculative listing may replace the LIST that checks for a directory of this name.
- * That holds from the second missing name on, as when a program searches for a module or a library. The HEAD still
- * finds a new object at once, and a program that polls for one name also finds a new directory at once. */
+ * That needs import_is_plain(), and another missing name within SEARCH_NS before, as when a program searches for a
+ * module or a library. The HEAD still finds a new object at once, and a program that polls for one name also finds a
+ * new directory at once. */
 static bool page_denies_directory(const struct import_lookup *k, const struct master_import_wait *w)
 {
     const struct import_directory *d = k->of;

@@ -388,9 +388,8 @@ static void checked_run(struct loop_job *job)
 {
     struct net_request *q = container_of(job, struct net_request, back);
     const struct master_ufs_check *c = q->check; /* the check's remark goes into the response */
-    bool emptied =
-        /* An update accepts an empty store: the prefix was right when it was attached. */
-        q->op == MASTER_OP_attachment_update && c->result == -ENOENT;
+    /* An update of parameters accepts an empty store: the prefix was right when it was attached. */
+    bool emptied = q->op == MASTER_OP_attachment_update && c->result == -ENOENT;
     union meta_message *m = &q->base.meta.message;
     master_ufs_check_amend(q->check, q->op == MASTER_OP_attachment_add ? &m->attachment_add.params
                                                                        : &m->attachment_update.params);
