@@ -357,7 +357,7 @@ static int on_challenge(struct handshake *h, const struct rpc_frame *f)
     r = r ? r : add_to_transcript(h, f->body, f->header.body_len);
     if (r < 0)
         return r;
-    /* If so, do not redirect: over a unix socket the server proves no key. */
+    /* A client that demands the server's proof is not redirected: over a unix socket the server proves no key. */
     const bool demands_proof = needs_proof(h) && auth_ring_has_key(h->o.ring);
     if (!auth_ring_choose(h->o.ring, m.issuers, &h->key) && !demands_proof && find_redirect(h, m.socket))
         return -CV_KEY_NEEDED;

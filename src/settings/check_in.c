@@ -159,10 +159,8 @@ static void on_state(struct rpc_client *client, int error, const struct msg_hell
 
 static int connect_to_master(struct check_in *c)
 {
-    bool is_daemon =
-        /* Only masters, journals and workers connect with their role, which exempts them from the limits of
-         * rpc_share.h. */
-        c->o.role == RPC_MASTER || c->o.role == RPC_JOURNAL || c->o.role == RPC_WORKER;
+    /* Only masters, journals and workers connect with their role, which exempts them from rpc_share.h's limits. */
+    bool is_daemon = c->o.role == RPC_MASTER || c->o.role == RPC_JOURNAL || c->o.role == RPC_WORKER;
     /* A mount's daemon runs as cv-mountd, but reports itself as cv-fuse, the name that users know. */
     const char *program = c->o.role == RPC_FUSE ? "cv-fuse" : program_invocation_short_name;
     struct rpc_client_options o = {

@@ -564,8 +564,8 @@ static int take_part(struct ufs_op *op, const struct ufs_part *part)
     struct ufs_upload_run *run = run_of(op);
     struct ufs_upload *up = run->up;
     struct ufs_part *planned = part->number >= 1 && part->number <= up->parts ? &run->parts[part->number - 1] : NULL;
-    /* Do not trust the last part unless an earlier one has matched. After a change of part_size, a full part of the old
-     * size may look like the short last one. */
+    /* Unless its content is compared, do not trust the last part before an earlier one has matched. After a change of
+     * part_size, a full part of the old size may look like the short last one. */
     bool doubtful = part->number == up->parts && up->parts_done == 0 && !up->compare;
     if (!planned || doubtful || planned->size != part->size || *planned->etag || !*part->etag)
         return 0;

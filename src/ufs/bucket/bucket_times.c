@@ -153,8 +153,8 @@ static void fail_page(struct bucket_times_head *h, int r)
 }
 
 /* Handles the result of one HEAD. If it was only for the mtime, a failure is ignored. If it was for permissions, a
- * failure fails the listing, because defaults could open a private file to everybody. An object that is gone or
- * unreadable is no failure. */
+ * failure fails the listing, because defaults could open a private file to everybody. So does a failure for an OSS
+ * symlink (`indirect`). An object that is gone or unreadable is no failure. */
 static void head_end(struct bucket_times_head *h, int r)
 {
     struct bucket_times_run *run = h->run;
