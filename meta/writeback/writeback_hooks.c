@@ -167,7 +167,7 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
     if (i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY))
         changed |= writeback_changes(i);
     writeback_mark(u, i, MARK_ATTRIBUTES | MARK_CHANGES | changed << MARK_CHANGES_SHIFT);
-    /* Upload the directory's new rights at once, because changes below it wait for them. */
+    /* With --rw, upload the directory's new rights at once, because changes below it wait for them. */
     if (writeback_has_new_rights(u, i) && writeback_goes_first(u, i->attachment))
         writeback_bring_forward(u, i, u->now_ns);
     if (!(i->ledger_flags & LEDGER_UNFINALIZED)) /* an unfinalized file's attributes go with its next version */

@@ -203,8 +203,8 @@ static bool waits_for_guard(struct ledger *l, const struct ledger_entry *e, stru
     return false;
 }
 
-/* Must a marker or a small file wait for the upload of other data (rule W4)? A directory's rename counts as data, since
- * its children that are not queued yet may be large files. */
+/* Must a marker or a small file wait for the upload of other data (rule W4)? A directory's rename may bring large files
+ * that are not queued yet. So a marker waits for it, and so does a small file that has moved with its directory. */
 static bool waits_for_data(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
     const struct ledger_path here = ledger_entry_path(&e->row, e->row.kind), all = {0};
