@@ -190,8 +190,9 @@ static bool seen_later(const struct import *m, uint64_t child)
     return fresh_at(&m->u->m->looked_up, child) > m->what->requested_ns;
 }
 
-/* Returns the modification time of an imported name. A bucket's times are cut to whole seconds, as a HEAD gives them,
- * so that the time does not depend on whether a HEAD or a listing found the object. */
+/* Returns the modification time of an imported name. A time from the object's metadata stays exact. The bucket's own
+ * time is cut to whole seconds, as a HEAD gives it, so that it does not depend on whether a HEAD or a listing found the
+ * object. */
 static int64_t time_of(const struct import *m, const struct meta_import_name *n)
 {
     /* In a bucket, a directory has a time only if a file system has written its object. */
@@ -266,8 +267,8 @@ static bool has_new_marker(const struct import *m, const struct meta_import_name
            writeback_is_settled(m->u, i, m->what->requested_ns);
 }
 
-/* Returns the ufs_version for inode i, or for a new inode if i is NULL. An existing inode never gets the version that
- * lets a file grow in place, since mounts may believe that it never changes. */
+/* Returns the ufs_version for inode i, or for a new inode if i is NULL. An existing inode gets a version that lets a
+ * file grow in place only if it has that version already, since mounts may believe that the file never changes. */
 static struct text version_for(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
 {
     /* Keep the change stamp of the last freeze, which the next freeze compares. */
