@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The section "client" of the configuration: see client_options.h. */
+/* Defines the section "client" of the configuration, and applies its options to the library. */
 #include "client/client_options.h"
 
 #include "conf/config.h"

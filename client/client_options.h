@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Section "client" of curvine.yaml: libcurvine, in every program that uses the cluster. Rows: client/client_options.def.
+ * Declares the options of libcurvine, which every program that uses the cluster reads from the section "client" of
+ * curvine.yaml. client/client_options.def has the rows.
  *
- * A memory_bytes that nobody has set grows to 64 MiB for each running data thread. It stops growing at 32 MiB for each core,
- * 1/32 of the host's memory, or 4 GiB, whichever is least. It never falls below its default.
+ * A memory_bytes that nobody has set grows to 64 MiB for each running data thread. It stops growing at 32 MiB for each
+ * core, 1/32 of the host's memory, or 4 GiB, whichever is least. It never falls below its default.
  */
 #pragma once
 

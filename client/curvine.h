@@ -55,7 +55,8 @@ struct curvine_options {
     /* The key for a closed cluster: its text ID:SECRET, or a file with that. A file is read again when it changes. Both NULL: $CURVINE_KEY,
      * $CURVINE_KEY_FILE, or the files that cv finds (docs/operating/security.md). */
     const char *key, *key_file;
-    /* New options are added here, 8 bytes each, so that there is no padding. 0 means: as before the option existed. */
+    /* New options are added here, 8 bytes each, so that there is no padding. An option's value 0 keeps the behaviour
+     * from before it existed. */
 };
 
 enum curvine_feature {
@@ -66,8 +67,8 @@ enum curvine_feature {
      * fsync or close. */
     CURVINE_GATHER_WRITES = 2,
     /* Acknowledge changes in directories that this handle has made before the master has them. A process that dies
-     * loses its last 50 ms of them; curvine_sync(), curvine_fsync() and curvine_close() wait for them. Includes
-     * CURVINE_CACHE_NAMES. */
+     * loses the changes of its last 50 ms; curvine_sync(), curvine_fsync() and curvine_close() wait for them.
+     * Includes CURVINE_CACHE_NAMES. */
     CURVINE_OWN_DIRECTORIES = 4,
 };
 
@@ -143,7 +144,7 @@ struct curvine_attr {
 #define CURVINE_HAS_DEFAULT_ACL 1024u /* the inode has the attribute system.posix_acl_default */
 #define CURVINE_IMMUTABLE       2048u /* chattr +i */
 #define CURVINE_APPEND_ONLY     4096u /* chattr +a */
-#define CURVINE_BUCKET_FIRST    0x08000000u /* below cv mount --rw: names change in the bucket first */
+#define CURVINE_BUCKET_FIRST    0x08000000u /* below cv mount --rw: a change of a name reaches the bucket first */
 #define CURVINE_READ_ONLY       0x80000000u /* the inode belongs to an attachment that takes no writes */
 
 /* Bytes with a length: names need no zero at the end. */
@@ -175,16 +176,16 @@ enum curvine_op {
     CURVINE_STATFS,      /* inode -> statfs */
     CURVINE_CREATE,      /* inode (parent), name, mode, umask, flags -> attr, parent, handle, created, file */
     CURVINE_OPEN,        /* inode, flags -> attr, handle, file */
-    /* RELEASE waits for the file's earlier requests on content, even past its own deadline. A LOCK that waits and a
-     * PUBLISH must have ended before. No request on the file may follow. */
+    /* Close a file. RELEASE waits for the file's earlier requests on content, even past its own deadline. A waiting
+     * LOCK and a PUBLISH must have ended before it is submitted. No request on the file may follow. */
     CURVINE_RELEASE, /* file -> result: its last write error. Frees file. Or, without file: inode, handle */
     /* Content of an open file. Many requests may run on one file at once; overlapping writes have no order. */
     CURVINE_READ, /* file, offset, length, buffer -> result: bytes read, less than length only at the end of the file */
     CURVINE_WRITE, /* file, offset, value (stays until done), flags (enum curvine_where) -> result: bytes written */
-    /* file, flags 1: content only. Everything written so far, size included, survives a power cut and the loss of a
-     * minority of the masters. Without file, inode is a directory or 0: the same for all changes of names and
-     * attributes that this handle has made. CV_ACK_LOST (EIO), once: the leader acknowledged some of them early and is
-     * gone; they may be lost. */
+    /* Sync a file; flags 1: only its content. Everything written so far, size included, then survives a power cut
+     * and the loss of a minority of the masters. Without file, inode is a directory or 0, and the same holds for all
+     * changes of names and attributes that this handle has made. Errors: CV_ACK_LOST (EIO), once: the leader
+     * acknowledged some changes early and is gone, so they may be lost. */
     CURVINE_FSYNC,
     CURVINE_FLUSH, /* file: whoever opens it now sees everything written so far; reports write errors */
     /* file, offset, size (bytes from there), flags (enum curvine_how): reserve space or free it. */
@@ -237,9 +238,9 @@ enum curvine_condition {
     CURVINE_IF_ABSENT = 1,
     /* The name still has if_inode and if_version, as in its curvine_attr. Errors: -EINVAL the master is too old. */
     CURVINE_IF_SAME = 2,
-    /* Below cv mount --rw the bucket checks CURVINE_IF_ABSENT and CURVINE_IF_SAME, or they give -CV_NO_CONDITIONS. This
-     * condition is CURVINE_IF_ABSENT, but a bucket without conditions is only checked just before, if the file is the
-     * output of a job or the attachment has exclusive=look. */
+    /* Like CURVINE_IF_ABSENT, but also for a bucket without conditional writes, if the file is the output of a job
+     * or the attachment has exclusive=look. That bucket is only checked just before the write. By contrast, below cv
+     * mount --rw the bucket itself must check CURVINE_IF_ABSENT and CURVINE_IF_SAME, or they give -CV_NO_CONDITIONS. */
     CURVINE_IF_NOT_FOUND = 3,
 };
 
@@ -253,9 +254,11 @@ enum curvine_path_flag {
         4, /* make the missing directories before a new name: for MKDIR with its mode, else 0777 less umask */
     CURVINE_UNNAMED = 8, /* CREATE: the file has no name until CURVINE_PUBLISH, and is deleted if it is closed before */
     CURVINE_NO_TRASH = 16, /* what the request removes or replaces bypasses the trash. An older master ignores it */
-    /* PUBLISH: the file gets owner, permissions and user.* attributes of the one that it replaces, if the caller may write that */
+    /* PUBLISH: the file gets owner, permissions and user.* attributes of the one that it replaces, if the caller may
+     * write the replaced file. */
     CURVINE_KEEP_RIGHTS = 32,
-    /* PUBLISH, and CREATE with CURVINE_UNNAMED: in a writable bucket, missing directories appear only with the file, and get no objects */
+    /* PUBLISH, and CREATE with CURVINE_UNNAMED: in a writable bucket, missing directories appear only with the file,
+     * and get no marker objects. */
     CURVINE_PREFIXES = 64,
     /* LINK without a path: publish a copy, for an attachment that has refused the link with -EPERM. A LINK by path does
      * that anyway */
@@ -381,7 +384,8 @@ void curvine_request_free(struct curvine_request *request);
 
 /* ---- completion queues: for event loops, and for languages whose code must not run on a thread of the library ------- */
 
-/* Any thread; any number of handles may share one. Errors: -ENOMEM, -EMFILE. */
+/* Create a completion queue. Any thread may call this, and any number of handles may share a queue. Errors: -ENOMEM,
+ * -EMFILE. */
 int curvine_queue_new(struct curvine_queue **ret);
 void curvine_queue_free(struct curvine_queue *queue); /* no request in flight may name the queue; NULL is fine */
 
@@ -444,7 +448,7 @@ int curvine_seek(struct curvine_file *file, enum curvine_whence whence, uint64_t
 int curvine_advise(struct curvine_file *file, enum curvine_advice advice, uint64_t offset, uint64_t n);
 int curvine_fsync(struct curvine_file *file);
 int curvine_sync(struct curvine *cv, const char *directory); /* fsync of a directory */
-/* Returns the first write error that was not reported; NULL is fine. */
+/* Close a file; NULL is fine. Returns the first write error that was not reported yet. */
 int curvine_file_close(struct curvine_file *file);
 
 /* Copy n bytes (0: up to the end of the source) through this process, and return how many; fewer only at the end of the source. After an

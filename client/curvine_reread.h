@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Flags of CURVINE_GET for programs that read the same files again and again. */
+/* libcurvine's interface for programs that read the same files in every epoch, such as data loaders. Its flags for
+ * CURVINE_GET save requests: one keeps small files in memory, and the others read a file by a cached handle, a
+ * ticket. */
 #ifndef CURVINE_REREAD_H
 #define CURVINE_REREAD_H
 
@@ -10,25 +12,29 @@
 #define CURVINE_KEEP_SMALL 0x40000000
 
 /*
- * A ticket says where the cache has an object of an attachment. With it, any process of the same user reads that file again without a
- * request to the master. The workers still check its key.
+ * A ticket says where the cache has an object of an attachment. With it, any process of the same user reads that file
+ * again without a request to the master. The workers still check the process's key.
  *
- * A ticket that is empty, torn or outdated costs an ordinary read, which fills it anew. It is all zero at first, and may lie in shared memory.
+ * A ticket that is empty, half written or outdated costs an ordinary read, which fills it anew. A ticket is all zero at
+ * first, and may lie in shared memory.
  */
 struct curvine_ticket {
     uint64_t opaque[8];
 };
 
 /*
- * value is the ticket of this path, and name that of its directory, which all files in it share. The library writes to both until done.
- * If they were valid, attr has only inode, size, version and type.
+ * Read by ticket. The request's `value` is the ticket of its path. `name` is the ticket of the directory, which all
+ * files in it share. The library writes to both tickets until the request ends. If they were valid, attr has only
+ * inode, size, version and type.
  *
- * Such a read is as fresh as any other. With CURVINE_CACHE_NAMES, one request renews a directory's ticket for all processes.
- * Without a name, nothing is checked: it gives the object of the first read for as long as the cache has that.
+ * A read by ticket is as fresh as any other. With CURVINE_CACHE_NAMES, one request renews a directory's ticket for all
+ * processes. Without a directory's ticket, nothing is checked: the read gives the object of the first read for as long
+ * as the cache has that.
  */
 #define CURVINE_WITH_TICKET 0x20000000
 
-/* With CURVINE_WITH_TICKET: fail with -EAGAIN if the tickets are not valid, or should be renewed now. Then fill the next few hundred. */
+/* With CURVINE_WITH_TICKET: fail with -EAGAIN if the tickets are not valid, or should be renewed now. The caller
+ * should then fill the next few hundred tickets, with CURVINE_FILL_TICKETS. */
 #define CURVINE_TICKET_ONLY 0x04000000
 
 /*

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reading by a store's own URLs, for connectors: see docs/guides/unchanged.md.
+ * libcurvine's interface for connectors that read cached objects by the store's own URLs, such as s3://bucket/key.
+ * docs/guides/unchanged.md is the guide.
  *
- * The connector lists, writes, and queries the store which object a URL names. The cache gives the bytes of that object
+ * The connector lists, writes, and asks the store which object a URL names. The cache gives the bytes of that object
  * and of no other. Wherever it cannot, a call returns -EREMOTE, and the connector reads from the store. After one call
  * has found the cluster silent, later ones return that at once, until a thread of the library has seen it respond
  * again.
@@ -37,7 +38,8 @@ enum curvine_route {
 };
 
 struct curvine_place {
-    uint32_t top_length; /* the length of the attachment's directory in path. The rest of path is the end of the URL */
+    /* The length of the attachment's directory in `path`. The rest of `path` is the end of the URL. */
+    uint32_t top_length;
     char path[4096];
 };
 
@@ -48,15 +50,16 @@ struct curvine_place {
  * attached in mode fs where the key does not reach. */
 int curvine_urls_route(struct curvine_urls *urls, const char *url, struct curvine_place *ret);
 
-/* After a route other than PATH: the attachments in mode fs below this URL, of which the store may show an old state or nothing.
- * *ret has, for each, the next name on the way to it and a slash; only the slash if the key does not reach it. Free it with free().
- * Errors: -ENOMEM. */
+/* Lists the attachments in mode fs below this URL, of which the store may show an old state or nothing. Call it
+ * after a route other than CURVINE_ROUTE_PATH. For each attachment, *ret has the next name on the way to it and a
+ * slash; only the slash if the key does not reach it. Free *ret with free(). Errors: -ENOMEM. */
 int curvine_urls_below(struct curvine_urls *urls, const char *url, char **ret);
 
-/* The _at calls are for a connector that was given the address of its service, such as "http://minio:9000". NULL or "":
- * it was given none. It may also be the ARN of an access point, or a nameservice's NameNodes with commas between. For
- * S3, "?region=NAME" may follow or stand alone. A bucket of the same name at another service is not attached. Errors:
- * -CV_WHICH_STORE one is attached in mode fs, and nothing tells whether it is this one. */
+/* The _at calls are for a connector that was given the address of its service, such as "http://minio:9000". NULL or
+ * "": it was given none. It may also be the ARN of an access point, or a nameservice's NameNodes with commas
+ * between. For S3, "?region=NAME" may follow or stand alone. A bucket of the same name at another service is not
+ * attached. Errors: -CV_WHICH_STORE a bucket of that name is attached in mode fs, and nothing tells whether it is
+ * the connector's. */
 int curvine_urls_route_at(struct curvine_urls *urls, const char *endpoint, const char *url, struct curvine_place *ret);
 int curvine_urls_below_at(struct curvine_urls *urls, const char *endpoint, const char *url, char **ret);
 
@@ -90,15 +93,16 @@ int curvine_urls_fill_tickets(struct curvine_urls *urls, const struct curvine_ca
 struct curvine_url_counters {
     uint64_t read_bytes, missed_bytes, master_requests; /* as in struct curvine_counters */
     uint64_t fallbacks;  /* calls that were left to the store because the cluster failed */
-    uint64_t mismatches; /* objects that the cluster does not see as the connector does */
+    uint64_t mismatches; /* objects for which the cluster has another identity than the connector */
 };
 int curvine_urls_get_counters(struct curvine_urls *urls, struct curvine_url_counters *ret, size_t size);
 
 /* Call each() for the attachments that this handle may see. Scratch space has an empty url. A negative result ends the call. */
 int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const char *url, void *arg), void *arg);
 
-/* curvine_hosts() for the files of 16 MiB or more in a directory, whose names sort after `after` and up to `last`. It costs a request for each
- * page. file() comes before the blocks of each. It leaves out files with very many written blocks, and an older master gives none. */
+/* curvine_hosts() for the files of 16 MiB or more in a directory, whose names sort after `after` and up to `last`.
+ * It costs a request for each page. file() is called for each file, before each() is called for its blocks. It
+ * leaves out files with very many written blocks, and an older master gives none. */
 int curvine_list_hosts(struct curvine *cv, const struct curvine_caller *caller, const char *directory,
                        struct curvine_text after, struct curvine_text last,
                        int (*file)(uint64_t inode, uint64_t size, void *arg),

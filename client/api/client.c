@@ -97,7 +97,8 @@ static void on_missed(const char *address, int error, const char *reason, void *
         on_refused(cv, error);
 }
 
-/* Stores the incarnation for clients that start later. A process that may not write there skips this. */
+/* Stores the cluster's incarnation in the sockets' directory, for clients that start later. A process that may not
+ * write there skips this. */
 static void on_incarnation(const struct rpc_incarnation *latest, void *user)
 {
     const struct curvine *cv = user;
@@ -143,7 +144,8 @@ static void on_user_reported(struct client_master_call *m, int result)
     free(m);
 }
 
-/* The leader learns from the first message of a log which user may continue the session. */
+/* Sends an empty message of changes, from which the leader learns which user may continue the session after a
+ * restart. */
 static void report_user(struct curvine *cv)
 {
     const struct msg_changes none = {.head = {.uid = geteuid(), .gid = getegid()}, .session = cv->session};
@@ -238,7 +240,7 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
         cv->key_user.squash = a.squash;
         if (cv->state == CLIENT_OPEN && rpc_call_client(call) == current(cv))
             client_notices_renewed(cv, a.holder, cv->renew_sent_ns + a.lease_ms * NS_PER_MS);
-        if (a.generation != cv->generation) /* the leader may have undone provisional changes */
+        if (a.generation != cv->generation) /* replay, since the leader may have undone provisional changes */
             client_replay(cv);
         client_acks_update(cv, a.acks_early, a.generation, cv->renew_sent_ns);
         client_resume_note_session(cv);
@@ -247,7 +249,8 @@ static void on_renewed(struct rpc_call *call, int result, const struct rpc_frame
         if (cv->content->report_done)
             client_reopen_some(cv);
         if (a.map_version && a.map_version != cv->content->map_version && cv->content->map_known)
-            client_map_refresh(cv); /* any difference counts: a restarted master counts from the start */
+            /* Refresh on any difference, since a restarted master numbers its maps from the start. */
+            client_map_refresh(cv);
     }
     if (result == -CV_SESSION_ENDED || result == -CV_SESSION_UNKNOWN)
         client_lost_session(cv);
@@ -406,7 +409,7 @@ static int find_masters(struct curvine *cv, const char *masters, const struct re
         .default_port = MASTER_PORT,
         .before = cv->sockets[0] ? rpc_incarnation_read(cv->sockets) : (struct rpc_incarnation){.incarnation = 0},
         .on_incarnation = on_incarnation,
-        .keeps_cluster = true, /* another cluster has other files under the same numbers */
+        .keeps_cluster = true, /* never switch clusters: another one has other files under the same inode numbers */
         .self = {.role = RPC_CLIENT, .program = cv->program, .ring = cv->ring},
         .found = on_found,
         .lost = on_lost,
@@ -642,7 +645,8 @@ int client_open_resumable(const struct curvine_options *options, struct resume_s
                        state->session ? state : NULL, ret);
 }
 
-/* Probes with session 0: a leader that knows the message responds that there is no such session. */
+/* Tests whether the leader can resume sessions, by resuming session 0. A leader that knows the message responds that
+ * there is no such session. */
 int client_can_resume(const struct curvine_options *options, const struct resume_session *state)
 {
     const struct msg_session_resume m = {.head = {.uid = geteuid(), .gid = getegid()}};

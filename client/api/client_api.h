@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The handle and the calls of curvine.h. Each file calls only those below it:
+ * Declares the internals of libcurvine's top layer, which opens a handle and implements the calls of curvine.h. Each
+ * file calls only those below it:
  *
  *      client.c            the handle: the master that leads, the session
  *      client_features.c   what options turn on                client_find.c    the addresses of the masters
@@ -39,8 +40,8 @@ void client_resume_init(struct curvine *cv);
 void client_resume_continue(struct curvine *cv); /* call when a leader was found */
 void client_resume_note_session(struct curvine *cv);
 
-/* client_repeat.c, any thread: for a call whose record already has its result. Changes it to request only the missing
- * attributes. */
+/* Handles a request that the previous daemon had completed, and that the kernel repeats. The call's record has the
+ * result, so the call is changed to fetch only the missing attributes. Any thread. */
 void client_repeat(struct client_call *call);
 
 /* client_replay.c, on the loop. */
@@ -48,7 +49,7 @@ void client_replay(struct curvine *cv);        /* call when the leader may have 
 void client_replay_forget(struct curvine *cv); /* call when the session has ended */
 
 /* client_delegation.c */
-void client_delegation_leave(struct curvine *cv); /* what client_delegation_stop() does after it has waited */
+void client_delegation_leave(struct curvine *cv); /* stops the delegations without waiting for their log */
 void client_delegation_free(struct client_delegation *c);
 
 /* client_notices.c, on the loop. */
@@ -60,8 +61,8 @@ void client_notices_lost(struct curvine *cv); /* the connection or the session i
 /* client_learn.c, on the loop: caches the call's decoded response. Returns for how many ms the caller may use it. */
 uint32_t client_learn(const struct client_call *call, int result);
 
-/* client_request.c: start or cancel any request. may_end: done() may run inside the call, or on any thread. cancel: as
- * client_cancel_here(). */
+/* Start or cancel any request (client_request.c). may_end: done() may run inside the call, or on any thread.
+ * client_request_cancel() has the conditions of client_cancel_here(). */
 void client_request_start(struct curvine *cv, struct curvine_request *q, bool may_end);
 int client_request_cancel(void *request);
 
@@ -74,8 +75,8 @@ enum client_light_way client_submit_light(struct curvine *cv, struct curvine_req
 /* Cancels a request, on the loop. For a read of a light file, content->endings must be held for writing. */
 int client_cancel_here(void *request);
 
-/* client_queue.c, inside done(). copy: copies the data that the results borrow. put: does that, and queues the
- * request. */
+/* Call these inside done() (client_queue.c). client_results_copy() copies the data that the results borrow.
+ * client_queue_put() also does that, and queues the request. */
 void client_results_copy(struct curvine_request *q);
 void client_queue_put(struct curvine_request *q);
 bool client_queue_is_inherited(const struct curvine_queue *queue);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The steps of each operation by path. */
+/* Implements each operation by path as a sequence of requests by inode (steps). */
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -28,7 +28,8 @@ _Static_assert(CURVINE_BUCKET_FIRST == ATTR_STORE_FIRST, "programs see the flags
 
 static void restart(struct path_call *p);
 
-/* The path may lead to a new inode by now. Each further attempt follows another removal, so the attempts need no limit. */
+/* Restarts the operation if one of its inodes was removed (-ESTALE), since the path may lead to a new inode by now.
+ * Returns whether it did. Each further attempt follows another removal, so the attempts need no limit. */
 static bool restarts(struct path_call *p, int result)
 {
     const uint64_t inodes = hash_u64(p->step.inode) ^ p->step.inode2;
@@ -221,7 +222,8 @@ static void get_opened(struct path_call *p)
 static void on_opened(struct path_call *p, int result)
 {
     struct curvine_request *q = p->request, read = {.op = CURVINE_READ, .file = p->step.file};
-    if (result == -ESTALE || result == -CV_FILE_CHANGED) /* the open has already waited for a busy writer */
+    /* No new lookup after CV_FILE_CHANGED: the open has already waited for a busy writer. */
+    if (result == -ESTALE || result == -CV_FILE_CHANGED)
         return fail(p, result);
     if (result < 0)
         return end_or_repeat_lookup(p, result);
@@ -300,7 +302,8 @@ static void start_open(struct path_call *p)
         open_existing(p);
 }
 
-/* After any failure but a timeout, the file is looked up by name, which decides what the failure means. */
+/* Ends a read by ticket. Any failure but a timeout becomes -ESTALE, so the file is looked up by name, which decides
+ * what the failure means. */
 static void on_read_by_ticket(struct path_call *p, int result)
 {
     const bool counts = result >= 0 ? client_ticket_holds(p->file, p->request->attr.version) : result == -CV_DEADLINE;
@@ -316,8 +319,8 @@ static bool read_by_ticket(struct path_call *p, const struct curvine_ticket *tic
     return true;
 }
 
-/* Continues after a walk that fetched a directory's state. A state covers one walk, and a path with a symlink or ".."
- * takes several. */
+/* Continues a GET after the lookup that also fetched its directory's state. The state is used only if one request
+ * resolved the whole path; a path with a symlink or ".." takes several. */
 static void found_with_state(struct path_call *p, int result)
 {
     const struct curvine_request *q = p->request;
@@ -339,7 +342,8 @@ static void found_with_state(struct path_call *p, int result)
 
 static void found_for_ticket(struct path_call *p, int result)
 {
-    /* The directory's state does not cover this file. */
+    /* Do not tie the ticket to the directory's state if the file has a symlink in its path, other hard links, or
+     * another parent. */
     if (p->walk.symlinks || p->attr.nlink != 1 || p->parent != p->state.directory)
         p->state.directory_state = 0;
     file_found(p, result);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connects delegations to the handle: offers them each call, sends their log to the leader, and holds back the calls
- * that must follow it.
+ * Connects directory delegations to the handle: lets them serve each call if they can, sends their log to the leader,
+ * and holds back the calls that must follow it.
  *
  * One message is in flight at a time. Each costs the cluster a sync and a dozen wake-ups. So changes gather for a
  * moment first, and for longer while they keep coming. They go at once when somebody waits for them, or when they fill
@@ -14,21 +14,25 @@
  *                     <-- recall --                  <----------  ls d
  *      gives d back   -- changes ->  clears d's row  ---------->  response
  *
- * The first change in a directory that the mount has made claims it, with all that is made below it. The leader agrees if the directory
- * is empty, has no ACL, and no other mount has looked at it. A mount has at most 8,191 such trees. It gives a whole tree back:
+ * The first change in a directory that the mount has made requests its delegation (a *claim*), with all that is made
+ * below it. The leader agrees if the directory is empty, has no ACL, and no other mount has looked at it. A mount has
+ * at most 8,191 such trees. It gives a whole tree back:
  *
  *  - when another host, cv or write-back looks into it;
  *  - after own_idle_ms without use, or above own_bytes (a file takes about 300 bytes, plus content of up to 4 KiB);
  *  - when its daemon is replaced, or a change does not fit into a quota;
- *  - for what only the leader does: file locks, extended attributes, set-id files, changes by another user, moves out of the tree,
- *    truncating a file of more than 4 KiB or opening it again to write, and files beyond 64 blocks.
+ *  - for what only the leader does: file locks, extended attributes, set-id files, changes by another user, moves out
+ *    of the tree, truncating a file of more than 4 KiB or opening it again to write, and files beyond 64 blocks.
  *
- * The mount logs each change with a number, and with the id, time and workers that it chose. The rules, each with its reason:
+ * The mount logs each change with a number, and with the id, time and workers that it chose. The rules, each with its
+ * reason:
  *
- *  - Ownership is in rows, and ends only by giving back or with the session. Otherwise a new leader would serve a tree whose log it lacks.
- *  - The number of the last executed change is committed with its effects, and a gap ends the session. Otherwise a failover would double
- *    or skip half a message.
- *  - Any other change of the mount waits until the log before it is committed. Otherwise `ready` could survive a crash that `data` does not.
+ *  - Ownership is in rows, and ends only by giving back or with the session. Otherwise a new leader would serve a tree
+ *    whose log it lacks.
+ *  - The number of the last executed change is committed with its effects, and a gap ends the session. Otherwise a
+ *    failover would double or skip half a message.
+ *  - Any other change of the mount waits until the log before it is committed. Otherwise `ready` could survive a crash
+ *    that `data` does not.
  *  - The leader repeats its recalls, and the mount ignores one that overtakes the response to its claim. Otherwise the
  *    mount would use a directory that it has given back.
  *  - Workers keep the blocks of ids that are not sent yet, and a new file's row has their epoch as used. Otherwise a
@@ -72,8 +76,8 @@ struct client_delegation {
     uint64_t reporting; /* the session whose message is in flight; 0: none */
     uint64_t sent_ns;   /* when the last message with changes was sent */
     uint64_t wanted;    /* somebody waits for the changes up to this number */
-    bool claims;        /* false: the handle claims no directories, and only gives back those of a predecessor */
-    bool holds;   /* a predecessor's directories are kept until the leader knows the files that are open in them */
+    bool claims;        /* false: the handle requests no delegations, and only returns those of the previous daemon */
+    bool holds;   /* keep the previous daemon's delegations until the leader knows the files that are open in them */
     bool refused; /* the last message was refused, so the next one waits for the timer */
     struct buf response;
 };
@@ -190,7 +194,8 @@ static bool take_call(struct client_call *call)
                                    .response = &c->response,
                                    .note = call->record && call->once ? &call->record->logged : NULL};
     enum delegation_verdict verdict = DELEGATION_PASS;
-    /* The log waits for a replay, so a replay must not wait for the log. */
+    /* The log's own messages and replays bypass the delegations. The log waits for a replay, so a replay must not
+     * wait for the log. */
     if (!call->passed && q.type != MSG_changes && q.type != MSG_replay) {
         verdict = delegation_handle_request(lock(c), &q);
         unlock(c);
@@ -226,7 +231,7 @@ static void on_call_response(struct client_call *call)
 static void on_recall(struct curvine *cv, uint64_t root)
 {
     struct client_delegation *c = cv->delegation;
-    if (c->holds) /* the leader repeats its recalls */
+    if (c->holds) /* ignore the recall for now; the leader repeats it */
         return;
     delegation_on_recall(lock(c), root);
     unlock(c);
@@ -242,7 +247,8 @@ static void on_reasserted(struct curvine *cv)
     on_recall(cv, 0);
 }
 
-/* A change or sync that waited for a lost log fails. Other calls start again. */
+/* Releases the calls that waited for the delegations' log, after that log was lost. A change or sync that had to
+ * follow it fails. Other calls start again. */
 static void restart_waiting(struct client_delegation *c)
 {
     struct list calls = LIST_INIT(calls);

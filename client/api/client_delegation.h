@@ -6,7 +6,8 @@
 #include "client/delegation/delegation.h"
 
 /* From now on, acknowledges changes locally where the cluster allows it. The handle must have CURVINE_CACHE_NAMES.
- * Without `claims`, it only gives back the directories of a predecessor (client_resume.h). Errors: -ENOMEM. */
+ * If `claims` is false, it requests no new delegations, and only returns those of the previous daemon
+ * (client_resume.h). Errors: -ENOMEM. */
 int client_delegation_start(struct curvine *cv, struct change_log *log, bool claims);
 
 /* Waits until a majority has the log, and stops using it. No request may follow. If changes are left in the log,

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What curvine_options.features turns on. Gathered writes need nothing here: write/client_gather.c reads the option. */
+/* Starts and stops what curvine_options.features turns on: the name cache and delegations. Write buffering needs
+ * nothing here, since write/client_gather.c reads the option. */
 #include <errno.h>
 #include <stdlib.h>
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The calls on open files that wait for their result. */
+/* Implements the blocking calls of curvine.h on open files, such as curvine_pwrite() and curvine_fsync(). */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* curvine_hosts(): where the blocks of a range are, for schedulers that bring work to the data. */
+/* Implements curvine_hosts() and curvine_list_hosts(), which tell schedulers on which hosts a file's blocks are. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

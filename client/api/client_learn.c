@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Caches a response's leased names and attributes in the view, and shortens lease_ms to what the kernel may keep. */
+/* Puts a response's leased names and attributes into the name cache, and shortens lease_ms to what the kernel may
+ * keep. */
 #include <errno.h>
 
 #include "base/clock.h"
@@ -63,8 +64,8 @@ static bool learn(const struct client_call *call, const struct view_source *from
     }
 }
 
-/* Returns the rest of the name lease (meta_leases.h). That lease counts from the request, and is valid only while we
- * receive notices. */
+/* Returns how many ms of the response's name lease are left (meta_leases.h). The lease counts from the request, and
+ * is valid only while we receive notices. */
 static uint32_t name_lease_ms(const struct client_call *call)
 {
     const struct client_notices *s = &call->cv->notices;
@@ -82,7 +83,7 @@ uint32_t client_learn(const struct client_call *call, int result)
         return result < 0 ? q->lease_ms : name_lease_ms(call);
     const struct view_source from = {call->lease.stamp, call->sent_ns, clock_ns()};
     uint64_t until_ns = call->cv->notices.until_ns;
-    /* Only the view caches a missing name: from Linux 6.19 on nobody can make the kernel forget one. */
+    /* Cache a missing name here, but not in the kernel: from Linux 6.19 on, nobody can make the kernel forget one. */
     if (result == -ENOENT && q->op == CURVINE_LOOKUP)
         learn_name(call, &from, 0);
     if (result < 0 || !learn(call, &from) || from.now_ns >= until_ns)

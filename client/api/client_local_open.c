@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Serves lookups and opens from the catalog: see client_local_open.h. A replaced object can be looked up again only
- * during the open. So an open reads the first byte of an uncached file, and all of a light file, within half of
- * client.memory_bytes. For a read-only file of up to 256 KiB, a mount does that only once in five minutes. Correctness
- * does not depend on it, since each fetch checks the object. A mount that reads 1,000 directories sends up to six
- * catalog_renew in two minutes, or eight in each max_staleness if it must wait for listings.
+ * Serves lookups and opens from the catalog, and fetches its entries (client_local_open.h).
+ *
+ * If an object was replaced in its store, only the open can look its name up again. So an open reads the first byte of
+ * an uncached file, and all of a light file, within half of client.memory_bytes. For a read-only file of up to 256 KiB,
+ * a mount does that only once in five minutes. Correctness does not depend on it, since each fetch checks the object.
+ *
+ * A mount that reads 1,000 directories sends up to six catalog_renew in two minutes, or eight in each max_staleness if
+ * it must wait for listings.
  */
 #include "client/api/client_local_open.h"
 
@@ -37,14 +40,15 @@ struct page_fetch {
     struct list waiting; /* opens that wait for the page */
 };
 
-/* The leader has let a caller open files with certain rights. The loop writes a permit, any thread reads it. */
+/* A cached permission: the leader has let one caller open files with a certain mode, owner, group and ACL. The loop
+ * writes it, and any thread reads it. */
 struct permit {
     _Atomic uint64_t key, requested_ns;
     _Atomic bool renewing;
 };
 
-/* A name that a caller may pass through: lookup_response.passable_ms. */
-struct step {
+/* A cached component of the path to a key's subtree, through which a caller may pass: lookup_response.passable_ms. */
+struct passable_name {
     uint64_t key, requested_ns, until_ns;
     struct curvine_attr attr;
 };
@@ -57,10 +61,10 @@ struct client_local_open {
     _Atomic uint64_t opened_ns;
     _Atomic uint64_t opens; /* opens of objects, counted up to bound(client_catalog_opens) */
     uint64_t warned_ns;
-    struct buf requester; /* the last request for an object: our own requests use its caller */
+    struct buf requester; /* the last message for an object; the catalog's own requests act as its caller */
     struct page_fetch fetches[FETCHES];
     struct permit permits[PERMITS];
-    struct step steps[STEPS]; /* guarded by cv->path_lock */
+    struct passable_name steps[STEPS]; /* guarded by cv->path_lock */
     _Atomic uint32_t steps_added;
     struct loop_job renew_job;
     struct client_master_call renew_call;
@@ -100,7 +104,7 @@ static uint64_t permit_key(const struct client_call *call, const struct catalog_
     return hash_bytes(0, facts, sizeof(facts));
 }
 
-/* Returns the permit with this key, or else the oldest of a few. */
+/* Returns the cached permission with this key, or else the oldest of a few slots, which may be replaced. */
 static struct permit *permit_for(struct client_local_open *o, uint64_t key)
 {
     struct permit *oldest = &o->permits[key % PERMITS];
@@ -113,8 +117,8 @@ static struct permit *permit_for(struct client_local_open *o, uint64_t key)
     return oldest;
 }
 
-/* Returns whether a valid permit has this key. Near a permit's end one open goes to the leader, while the others still
- * use the permit. Only the loop chooses that open. */
+/* Returns whether a cached permission with this key is valid. Shortly before it expires, one open gets false and
+ * goes to the leader to renew it, while the others still use it. Only the loop chooses that open. */
 static bool is_permitted(struct client_local_open *o, uint64_t key, uint64_t now_ns, bool on_loop)
 {
     struct permit *p = permit_for(o, key);
@@ -137,13 +141,14 @@ static void learn_permit(struct client_local_open *o, const struct client_call *
     const uint64_t key = permit_key(call, &file);
     struct permit *p = permit_for(o, key);
     if (p->key != key)
-        p->requested_ns = 0; /* the old time must never show with the new key */
+        p->requested_ns = 0; /* clear the time first, so that no reader sees the old time with the new key */
     p->key = key;
     p->requested_ns = call->sent_ns;
     p->renewing = false;
 }
 
-/* With O_PATH, the caller wants a handle at the leader, so that others can still open the file after its removal. */
+/* Returns whether an open needs a handle at the leader: for writing, or for O_PATH. With O_PATH the caller wants
+ * others to be able to open the file after its removal. */
 static bool needs_handle(const struct curvine_request *q)
 {
     return q->flags & (O_ACCMODE | O_TRUNC | O_PATH);
@@ -213,30 +218,30 @@ static bool open_here(struct client_call *call)
 
 /* ---- the path to a key's subtree ---- */
 
-static uint64_t step_key(uint32_t uid, uint32_t gid, uint64_t groups, uint64_t parent, struct text name)
+static uint64_t passable_name_key(uint32_t uid, uint32_t gid, uint64_t groups, uint64_t parent, struct text name)
 {
     const uint64_t facts[] = {uid, gid, groups, parent};
     return hash_bytes(hash_bytes(0, facts, sizeof(facts)), name.p, name.n);
 }
 
 /* Returns the cached path step with this key, or NULL. */
-static struct step *step_of(struct client_local_open *o, uint64_t key)
+static struct passable_name *passable_name_of(struct client_local_open *o, uint64_t key)
 {
-    for (struct step *s = o->steps; s < o->steps + STEPS; s++)
+    for (struct passable_name *s = o->steps; s < o->steps + STEPS; s++)
         if (s->key == key)
             return s;
     return NULL;
 }
 
-static void put_step(struct client_local_open *o, const struct client_call *call, uint32_t passable_ms)
+static void put_passable_name(struct client_local_open *o, const struct client_call *call, uint32_t passable_ms)
 {
     struct msg_lookup m;
     if (!passable_ms || msg_lookup_decode(call->lead.body.p, call->lead.body.n, &m) < 0)
         return;
-    const uint64_t key = step_key(call->uid, call->gid, call->groups, m.parent, m.name);
+    const uint64_t key = passable_name_key(call->uid, call->gid, call->groups, m.parent, m.name);
     pthread_mutex_lock(&o->cv->path_lock);
-    struct step *s = step_of(o, key) ?: &o->steps[o->steps_added++ % STEPS];
-    *s = (struct step){key, call->sent_ns, call->sent_ns + passable_ms * NS_PER_MS, call->request->attr};
+    struct passable_name *s = passable_name_of(o, key) ?: &o->steps[o->steps_added++ % STEPS];
+    *s = (struct passable_name){key, call->sent_ns, call->sent_ns + passable_ms * NS_PER_MS, call->request->attr};
     pthread_mutex_unlock(&o->cv->path_lock);
 }
 
@@ -247,9 +252,9 @@ bool client_local_open_pass(struct curvine *cv, const struct curvine_caller *cal
     if (!cv->local_open || !cv->local_open->steps_added)
         return false;
     const struct rec_op_head head = client_head_of(caller, groups);
-    const uint64_t key = step_key(head.uid, head.gid, client_groups_hash(&head), parent, name);
+    const uint64_t key = passable_name_key(head.uid, head.gid, client_groups_hash(&head), parent, name);
     pthread_mutex_lock(&cv->path_lock);
-    const struct step *s = step_of(cv->local_open, key);
+    const struct passable_name *s = passable_name_of(cv->local_open, key);
     const bool known = s && clock_ns() < min(s->until_ns, (uint64_t)cv->notices.until_ns) &&
                        s->requested_ns > cv->notices.last_notice_ns;
     if (known)
@@ -260,8 +265,8 @@ bool client_local_open_pass(struct curvine *cv, const struct curvine_caller *cal
 
 /* ---- singles ---- */
 
-/* Encodes the message again with `use`. The caller's thread has encoded it, but only the loop knows what to request.
- * Errors: -ENOMEM. */
+/* Encodes a lookup or open again, with `use` saying which single it wants. The caller's thread has encoded the
+ * message, but only the loop knows what to request. Errors: -ENOMEM. */
 static int set_single_use(struct client_call *call, enum catalog_single_use use)
 {
     const struct wire_desc *desc = message_desc(call->lead.type);
@@ -280,7 +285,8 @@ static int set_single_use(struct client_call *call, enum catalog_single_use use)
     return 0;
 }
 
-/* The kernel does not say why it looks a name up, so a recent open counts as a sign. */
+/* Returns whether an open will probably follow this lookup. The kernel does not say why it looks a name up, so a
+ * recent open counts as a sign. */
 static bool may_lead_to_open(const struct client_local_open *o, const struct client_call *call)
 {
     struct msg_lookup m;
@@ -313,12 +319,12 @@ static bool put_response(struct client_local_open *o, const struct client_call *
     rec_for_each (catalog_single, single, list)
         if (catalog_of(o->cv) && is_leased(o, call, single.holder))
             client_catalog_put_single(o->catalog, &single, &call->request->attr);
-    put_step(o, call, lookup.passable_ms);
+    put_passable_name(o, call, lookup.passable_ms);
     return list->count;
 }
 
-/* Serves a request for an object's record from the catalog. A gateway needs the record of each object that it
- * serves. */
+/* Serves a getxattr of an object's metadata (OBJECT_XATTR) from the catalog. A gateway needs that for each object
+ * that it serves. */
 static bool serve_record(struct client_call *call)
 {
     struct curvine *cv = call->cv;
@@ -397,7 +403,7 @@ static void warn_of_bound(struct client_local_open *o, uint64_t now_ns)
 
 static void fetch_page(struct client_local_open *o, uint64_t inode, uint32_t flags, uint64_t now_ns)
 {
-    /* The other half of the catalog is for names. */
+    /* Request inline content only while the catalog is less than half full, to leave space for names. */
     const bool takes_content = client_catalog_bytes(o->catalog) < o->bytes_max / 2;
     struct msg_catalog_page m = {
         .inode = inode, .flags = CATALOG_UNCHECKED, .inline_bytes = takes_content ? CATALOG_INLINE_BYTES : 0};

@@ -17,28 +17,30 @@
 int client_local_open_init(struct curvine *cv);
 void client_local_open_fini(struct curvine *cv);
 
-/* As client_cached_lookup(). Any thread. */
+/* Serves a LOOKUP or a GETATTR from the catalog, as client_cached_lookup() does. Any thread. */
 bool client_local_open_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns);
-/* Any thread: may the caller pass through this name, on the path to its key's subtree? Only the inode and permissions of *ret count. */
+/* Returns whether the cache lets the caller pass through this name, on the path to its key's subtree. Only the inode
+ * and permissions in *ret are valid. Any thread. */
 bool client_local_open_pass(struct curvine *cv, const struct curvine_caller *caller, uint64_t parent, struct text name,
                             struct curvine_attr *ret);
-/* Any thread: opens a light file in two steps, so that only the second needs the encoded message. False: the loop has
- * to handle the OPEN. */
+/* Opening a light file takes two calls, so that only the second needs the encoded message. This struct carries the
+ * first call's result. If either returns false, the loop has to handle the OPEN. Any thread. */
 struct client_local_find {
     uint64_t stamp, now_ns, until_ns;
     struct catalog_file file;
 };
 bool client_local_open_find(struct curvine *cv, const struct curvine_request *q, struct client_local_find *ret);
 bool client_local_open_light(struct client_call *call, const struct client_local_find *found);
-/* Call before a call is sent. True: it was served locally, or waits for its page. */
+/* Tries to serve a call from the catalog, before it is sent. True: it was served, or waits for a catalog page. */
 bool client_local_open_take(struct client_call *call);
 /* Call when a call has succeeded at the leader. True: it is an OPEN that got no handle, so client_local_open_finish()
  * opens its file. */
 bool client_local_open_learn(const struct client_call *call, const struct rpc_frame *f);
-/* Returns 0 or CLIENT_CALL_AGAIN. Errors: -ENOMEM. */
+/* Opens the file from the catalog entry in the response. Returns 0, or CLIENT_CALL_AGAIN to request a handle.
+ * Errors: -ENOMEM. */
 int client_local_open_finish(struct client_call *call);
 
-/* As client_catalog_notice(). */
+/* Applies a notice to the handle's catalog, as client_catalog_notice() does. */
 bool client_local_open_notice(struct curvine *cv, const struct rec_notice *n, struct catalog_file *ret);
 /* Applies a NOTICE_CATALOG_RECALL or NOTICE_CATALOG_ATIMES. */
 void client_local_open_recall(struct curvine *cv, const struct rec_notice *n);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* curvine_set_log(): the library's log lines go to the program. */
+/* Implements curvine_set_log(), which passes the library's log lines to the program. */
 #include <stdatomic.h>
 
 #include "base/log.h"
@@ -15,7 +15,7 @@ static void pass_on(enum log_level level, const char *line)
     (*writer)((enum curvine_log_level)level, line);
 }
 
-/* The stored write function is never cleared, because another thread may be in pass_on(). */
+/* Sets the log's receiver. The stored function is never cleared, because another thread may be in pass_on(). */
 void curvine_set_log(enum curvine_log_level level, void (*write)(enum curvine_log_level level, const char *line))
 {
     if (write)

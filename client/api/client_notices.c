@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Applies and acknowledges the leader's notices. They invalidate the view and the layouts of open files, and are passed
- * to the listener. The acknowledgement waits for the listener, because the kernel behind it has caches, too.
+ * Applies and acknowledges the leader's notices. They invalidate the name cache and the layouts of open files, and are
+ * passed to the listener. The acknowledgement waits for the listener, because the kernel behind it has caches, too.
  *
  * To invalidate a name, the kernel may need a lock that one of our own requests holds. That request may wait for the
  * acknowledgement of a host that waits for ours. Such a wait ends when the kernel's entry expires
@@ -98,7 +98,8 @@ static void take_notice(struct curvine *cv, const struct rec_notice *n, uint64_t
     acknowledge_later(s, n->stamp, now);
 }
 
-/* A catalog notice stands for the ordinary notices about an inode and its name. Only the catalog knows that name. */
+/* Turns a catalog notice into the ordinary notices about the inode and its name. The notice lacks the name, which
+ * only the catalog knows. */
 static void take_catalog_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
     struct catalog_file old;
@@ -119,7 +120,7 @@ static void take_catalog_notice(struct curvine *cv, const struct rec_notice *n, 
 
 static void take_any_notice(struct curvine *cv, const struct rec_notice *n, uint64_t now)
 {
-    /* The leader outdates leased paths with a notice about the root. */
+    /* A notice about the root, or about everything, invalidates all leased paths. */
     if (n->kind == NOTICE_ALL || (n->kind == NOTICE_INODE && n->inode == CURVINE_ROOT))
         cv->notices.last_notice_ns = now;
     switch (n->kind) {
@@ -155,7 +156,7 @@ static void become_holder(struct curvine *cv, uint64_t holder)
         return;
     const uint64_t last_notice_ns = cv->notices.last_notice_ns;
     client_notices_lost(cv);
-    if (!cv->notices.missed) /* the first holder has lost no notice, so what a new process has just requested counts */
+    if (!cv->notices.missed) /* our first lease has missed no notice, so responses to earlier requests stay valid */
         cv->notices.last_notice_ns = last_notice_ns;
     cv->notices.holder = holder;
     if (!holder)
@@ -167,7 +168,8 @@ static void become_holder(struct curvine *cv, uint64_t holder)
     }
     if (!cv->notices.missed && !cv->notices.listener)
         return;
-    /* A holder's id is the stamp at which its notices begin. Earlier changes wait for this acknowledgement. */
+    /* Acknowledge the holder id itself: it is the sequence number at which our notices begin, and earlier changes
+     * wait for that. */
     cv->notices.newer = (struct client_unacked_notices){.stamp = holder, .since_ns = clock_ns()};
     acknowledge_finished(&cv->notices.timer);
 }

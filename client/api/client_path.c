@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The calls by path that wait: each is a request with a path. */
+/* Implements the blocking calls of curvine.h that take a path, such as curvine_stat() and curvine_mkdir(). */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -177,7 +177,7 @@ static int list(struct curvine *cv, const struct curvine_caller *caller, uint64_
 {
     struct client_listing l cleanup(client_listing_fini) = {.cv = cv, .caller = caller, .inode = inode};
     int r;
-    strncpy(l.name, after, sizeof(l.name) - 1); /* no name is longer, so these bytes decide */
+    strncpy(l.name, after, sizeof(l.name) - 1); /* truncating `after` is safe, since no name is longer */
     while ((r = client_listing_next(&l)) > 0)
         if ((r = each(l.entry, arg)) != 0)
             return min(r, 0);

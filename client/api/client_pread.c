@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads cached content on any thread, without the loop: curvine_read_pieces() and curvine_pread(). */
+/* Reads cached content on any thread, without the loop: implements curvine_read_pieces() and curvine_pread(). */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -18,8 +18,8 @@
 
 static const uint8_t zeros[CLIENT_IO_MAX];
 
-/* A pin holds the maps and buffers that pieces borrow from. For a single one, the pin is its pointer, tagged in the
- * lowest bits. */
+/* A *pin* holds references to the mappings and buffers that a read's pieces point into. With only one reference, the
+ * pin is that pointer, with a tag in its lowest bits. */
 #define PIN_MAP   1u
 #define PIN_BYTES 2u
 struct pins {
@@ -107,7 +107,8 @@ static struct curvine_piece piece_of(const struct client_seg *s, bool by_descrip
     }
 }
 
-/* An object that changes in its store becomes another inode. So an open file of a read-only attachment keeps its blocks. */
+/* Returns whether a worker may punch holes into the segment's file while we read it. It never does for a read-only
+ * attachment, where a changed object becomes another inode. */
 static bool may_be_punched(const struct client_seg *s)
 {
     return s->kind == SEG_FILE && (s->local->epoch || !(s->local->inode->layout.flags & LAYOUT_READ_ONLY));
@@ -242,7 +243,8 @@ static int read_descriptor(int fd, uint8_t *p, uint32_t n, uint64_t offset)
     return 0;
 }
 
-/* Reads by descriptor, not through a mapping, so that a file that shrinks during the read raises no SIGBUS. */
+/* Copies cached data of this host. It reads by descriptor, not through a mapping, so that a file that shrinks during
+ * the read raises no SIGBUS. */
 int64_t curvine_pread_nowait(struct curvine_file *f, void *buffer, size_t size, uint64_t offset)
 {
     uint8_t *p = buffer;
@@ -279,7 +281,7 @@ int64_t curvine_pread(struct curvine_file *file, void *p, size_t n, uint64_t off
     return curvine_run(file->cv, &q);
 }
 
-/* Each block gets the timeout of one request. */
+/* Sends one request for each block, so that each block gets a full timeout. */
 int curvine_extents(struct curvine_file *file, const struct curvine_extent **ret)
 {
     for (uint32_t i = 0; i == 0 || i < file->inode->direct->count; i++) {

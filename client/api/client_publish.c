@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The steps of CURVINE_PUBLISH: sync the file, find the directory, and have the master give the file its name. */
+/* Implements CURVINE_PUBLISH: syncs the file, finds the directory, and has the master give the file its name. */
 #include <errno.h>
 
 #include "base/error.h"
@@ -45,8 +45,8 @@ static void staged_found(struct path_call *p, int result)
     result < 0 ? path_end(p, result) : path_find_place(p, place_found);
 }
 
-/* Continues after the sync. fsync reports lost writes only once, and a second attempt must not publish the damaged
- * file. */
+/* Continues a PUBLISH after its sync, unless the file has ever lost writes. fsync reports a loss only once, and a
+ * second attempt must not publish the damaged file. */
 static void on_synced(struct path_call *p, int result)
 {
     if (result == 0)

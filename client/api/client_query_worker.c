@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests of cv to workers. Each is repeated while its worker restarts. */
+/* Sends cv's requests to workers, and waits for the responses. A request is repeated while its worker restarts. */
 #include <assert.h>
 
 #include "base/clock.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lets the results of a request outlive its done(): copies of the results, and completion queues. */
+/* Copies a request's results so that they outlive its done(), and implements completion queues. */
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>

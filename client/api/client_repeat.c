@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Responds to a change that the predecessor has completed without replying to the kernel. Its record gives the result,
- * and the leader gives the attributes. */
+/* Completes a change that the previous daemon executed, but died before replying to the kernel. The change's record
+ * gives the result, and the leader gives the attributes. */
 #include <fcntl.h>
 #include <unistd.h>
 
@@ -15,8 +15,8 @@ static bool needs_attributes(enum curvine_op op)
            op != CURVINE_REMOVEXATTR;
 }
 
-/* Opens the file of a repeated create again. A create under a delegation that has not ended got the file's first
- * handle. */
+/* Restores the open file of a repeated create or open. If the record has no handle, the create ran under a
+ * delegation and has not ended, so it got the file's first handle. */
 static int reopen(struct client_call *call, const struct resume_change *record)
 {
     struct curvine_request *q = call->request;
@@ -40,7 +40,7 @@ static int take_attributes(struct client_call *call, int result, const struct rp
     struct msg_getattr_response a;
     if (result == 0 && f && (result = msg_getattr_response_decode(f->body, f->header.body_len, &a)) == 0)
         q->attr = client_attr_of(&a.attr);
-    if (result < 0) /* after ESTALE the kernel would repeat the change */
+    if (result < 0) /* never return ESTALE, which would make the kernel repeat the change */
         return cv_error_errno(result) == ESTALE ? -CV_UNKNOWN_OUTCOME : result;
     if (q->op == CURVINE_OPEN || q->op == CURVINE_CREATE)
         return S_ISREG(q->attr.mode) ? reopen(call, call->record) : 0;

@@ -45,7 +45,8 @@ static struct rec_op_head own_head(uint8_t packed[4 * CLIENT_GROUPS_MAX])
     return (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .groups = {(const char *)packed, 4 * n}};
 }
 
-/* Sorts the log: responses that waited for lease holders came late, so it is not in order. Errors: -ENOMEM. */
+/* Builds a replay message from the log, sorted by number. The log is not in order, since responses that waited for
+ * lease holders came late. Errors: -ENOMEM. */
 static int replay_message_init(struct replay_message *r, const struct change_log *log)
 {
     struct wire_list kept;
@@ -66,8 +67,8 @@ static int replay_message_init(struct replay_message *r, const struct change_log
 
 /* ---- losses ---- */
 
-/* The changes up to this number may be lost. Returns how many of them the log has. cv: its open files get the error;
- * may be NULL. */
+/* Reports that the provisional changes up to `number` may be lost, and returns how many of them the log has. The
+ * open files of cv get the error; cv may be NULL. */
 static uint32_t report_lost(struct curvine *cv, const struct change_log *log, uint64_t number)
 {
     struct buf bytes cleanup(buf_fini) = {0};
@@ -112,7 +113,7 @@ static void send_replay(struct curvine *cv)
     struct client_master_call *m = calloc(1, sizeof(*m));
     p->replaying = m && replay_message_init(&r, p->log) == 0;
     if (!p->replaying)
-        return free(m); /* the leader requests the replay again */
+        return free(m); /* the leader will request the replay again */
     m->user = cv;
     m->q.offset = r.m.session;
     client_master_call(cv, m, MSG_replay, false, true, msg_replay_desc(), &r.m, UINT64_MAX, on_replayed);
@@ -181,7 +182,8 @@ int client_provisional_finish(struct curvine *cv, struct change_log *log)
 
 /* ---- checking whether a majority has the changes ---- */
 
-/* The response of the sync confirms the changes, as any response does. */
+/* Ends a sync, and schedules another if provisional changes remain. The response has already confirmed changes, as
+ * every response does. */
 static void on_synced(struct client_master_call *m, int result)
 {
     struct curvine *cv = m->user;
@@ -222,7 +224,7 @@ void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms)
 
 /* ---- starting ---- */
 
-struct starting {
+struct start_args {
     struct curvine *cv;
     struct change_log *log;
     enum provisional_use use;
@@ -230,7 +232,7 @@ struct starting {
 
 static int start_here(void *arg)
 {
-    const struct starting *s = arg;
+    const struct start_args *s = arg;
     struct client_provisional *p = &s->cv->provisional;
     struct change_log *log = s->log ? s->log : (p->change_log = calloc(1, PROVISIONAL_LOG_BYTES));
     if (!log || client_provisional_reserve(p) < 0)
@@ -246,5 +248,5 @@ static int start_here(void *arg)
 
 int client_provisional_start(struct curvine *cv, struct change_log *log, enum provisional_use use)
 {
-    return cv->provisional.log ? 0 : loop_call(cv->loop, start_here, &(struct starting){cv, log, use});
+    return cv->provisional.log ? 0 : loop_call(cv->loop, start_here, &(struct start_args){cv, log, use});
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* curvine_submit() and curvine_cancel(): a request goes by path or by inode, and ends in its done function or in a queue. */
+/* Implements curvine_submit() and curvine_cancel(). A request is run by path or by inode, and ends in its done
+ * function or in a queue. */
 #include <stdlib.h>
 
 #include "base/error.h"
@@ -13,7 +14,7 @@ static bool is_by_path(const struct curvine_request *q)
            (q->op == CURVINE_LINK && q->path_flags & CURVINE_LINK_COPY);
 }
 
-/* The reserved words of a request that could not begin. */
+/* The state of a request that failed before it began. It lies in the request's reserved words. */
 struct refusal {
     struct path_call *none;
     struct loop_job job;
@@ -125,6 +126,7 @@ void curvine_cancel(struct curvine *cv, struct curvine_request *q)
         return cancel_later(cv, q);
     if (!attach(&c, cv, q))
         return;
-    loop_call(cv->loop, await_endings, cv); /* a done() may be submitting q, whose job must come first */
+    /* A done() on another thread may still be submitting q, and q's job must precede the cancellation. */
+    loop_call(cv->loop, await_endings, cv);
     loop_call(cv->loop, cancel_here, &c);
 }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Continues the session of a predecessor: client_resume.h. */
+/* Lets a restarted mount daemon continue the session of its predecessor: it restores files, locks and unfinished
+ * changes, and tells the leader. client_resume.h has the interface. */
 #include <errno.h>
 #include <string.h>
 #include <unistd.h>
@@ -57,7 +58,7 @@ void client_resume_init(struct curvine *cv)
     change_log_recover(cv->resume.log, s->session);
 }
 
-struct restoring {
+struct restore_args {
     struct curvine *cv;
     struct resume_file *row;
     struct curvine_file *file;
@@ -69,7 +70,7 @@ struct restoring {
 
 static int restore_file_here(void *arg)
 {
-    struct restoring *t = arg;
+    struct restore_args *t = arg;
     t->file = client_file_restore(t->cv, t->row);
     if (t->file)
         client_file_track(t->file, t->row, t->row->number);
@@ -78,7 +79,7 @@ static int restore_file_here(void *arg)
 
 int client_restore_file(struct curvine *cv, struct resume_file *row, struct curvine_file **ret)
 {
-    struct restoring t = {.cv = cv, .row = row};
+    struct restore_args t = {.cv = cv, .row = row};
     int r = loop_call(cv->loop, restore_file_here, &t);
     if (r == 0)
         *ret = t.file;
@@ -87,13 +88,13 @@ int client_restore_file(struct curvine *cv, struct resume_file *row, struct curv
 
 static int restore_locks_here(void *arg)
 {
-    const struct restoring *t = arg;
+    const struct restore_args *t = arg;
     return client_locks_restore(t->cv->locks, t->file_of, t->arg);
 }
 
 int client_restore_locks(struct curvine *cv, struct curvine_file *(*file_of)(void *arg, uint64_t number), void *arg)
 {
-    return loop_call(cv->loop, restore_locks_here, &(struct restoring){.cv = cv, .file_of = file_of, .arg = arg});
+    return loop_call(cv->loop, restore_locks_here, &(struct restore_args){.cv = cv, .file_of = file_of, .arg = arg});
 }
 
 /* Reserves the session slot of a predecessor's change. False: the slot is not free. */
@@ -109,10 +110,11 @@ static bool reserve_slot(struct curvine *cv, const struct resume_change *c)
     return true;
 }
 
-/* A change number that the log has not reached must be cleared now, because it will be given out again. */
+/* Restores the record of a predecessor's unfinished change. If it names a change number that the log has not
+ * reached, that number is cleared now, because it will be given out again. */
 static int restore_change_here(void *arg)
 {
-    const struct restoring *t = arg;
+    const struct restore_args *t = arg;
     struct curvine *cv = t->cv;
     struct resume_change *c = t->record;
     if (c->stage == RESUME_NEW && c->logged.number > cv->resume.log->last) {
@@ -130,7 +132,7 @@ static int restore_change_here(void *arg)
 
 void client_restore_change(struct curvine *cv, struct resume_change *record, bool opens)
 {
-    loop_call(cv->loop, restore_change_here, &(struct restoring){.cv = cv, .record = record, .opens = opens});
+    loop_call(cv->loop, restore_change_here, &(struct restore_args){.cv = cv, .record = record, .opens = opens});
 }
 
 /* ---- with the leader ---- */
@@ -145,7 +147,8 @@ static void call_leader(struct curvine *cv, uint16_t type, const void *message)
                     clock_ns() + RESPONSE_NS);
 }
 
-/* The log is sent first, so that the handles which it opens count as the predecessor's. */
+/* Sends the next request of resuming the session. The delegations' log goes first, so that the handles which it
+ * opens count as the predecessor's. */
 void client_resume_continue(struct curvine *cv)
 {
     struct client_resume *r = &cv->resume;
@@ -206,8 +209,9 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
         cv->session_ops->resumed(cv, result);
 }
 
-/* Calls that the timers of restored files have made are held until now. A log that starts after the takeover would
- * number its changes from 1 again, and the leader would skip them as repeats. */
+/* Connects to the leader, which releases the calls that restored files have queued. The delegations' log must have
+ * started before this takeover. Otherwise it would number its changes from 1 again, and the leader would skip them
+ * as repeats. */
 static int resume_here(void *arg)
 {
     struct curvine *cv = arg;

@@ -17,7 +17,8 @@ static bool is_in_group(const struct curvine_caller *c, uint32_t gid)
     return found;
 }
 
-/* As meta_caller_squash(). With an id map, attributes have the client's ids, so the caller stays as it is. */
+/* Applies the key's squashing to a caller, as meta_caller_squash() does. With an id map, attributes have the
+ * client's ids, so the caller stays as it is. */
 static struct curvine_caller squash_caller(const struct client_key_user *k, enum auth_squash squash,
                                            struct curvine_caller c)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A cache of the content of small files: see client_small.h. */
+/* Caches the content of small files that are read repeatedly, in an LRU table. client_small.h has the interface. */
 #include "client/api/client_small.h"
 
 #include <errno.h>
@@ -11,14 +11,14 @@
 #define SMALL_BYTES (64u << 10)
 #define RECENT      8191u
 
-struct state {
+struct content_identity {
     uint64_t size, version, ctime_ns, overwrites;
 };
 
 struct small_file {
     struct link link; /* key: the inode */
     struct list by_use;
-    struct state state;
+    struct content_identity state;
     struct client_bytes *content;
 };
 
@@ -30,13 +30,15 @@ struct client_small {
     _Atomic uint64_t recent[RECENT]; /* inodes that were read once; the second read caches them */
 };
 
-/* Returns whether the file may be cached. The master counts our own overwrites only afterwards, and an older master
+/* Fills *ret with what identifies the file's content, and returns whether the file may be cached. It may not if we
+ * have changed it, since the master counts our overwrites only afterwards, or if it is writable and an older master
  * counts none. */
-static bool find_state(const struct curvine_file *f, const struct curvine_request *q, struct state *ret)
+static bool identify_content(const struct curvine_file *f, const struct curvine_request *q,
+                             struct content_identity *ret)
 {
     const struct client_object *o = client_object_of(f);
-    *ret =
-        (struct state){q->attr.size, q->attr.version, q->attr.ctime_ns, o ? o->layout.overwrites : f->state.reported};
+    *ret = (struct content_identity){q->attr.size, q->attr.version, q->attr.ctime_ns,
+                                     o ? o->layout.overwrites : f->state.reported};
     if (!(q->flags & CURVINE_KEEP_SMALL) || ret->size > SMALL_BYTES)
         return false;
     if (o)
@@ -72,7 +74,7 @@ static void shrink(struct client_small *s, uint64_t bytes)
 }
 
 /* Returns a reference to the cached content. NULL: the file is not cached in this state. */
-static struct client_bytes *content_of(struct client_small *s, uint64_t inode, const struct state *state)
+static struct client_bytes *content_of(struct client_small *s, uint64_t inode, const struct content_identity *state)
 {
     struct client_bytes *content = NULL;
     pthread_mutex_lock(&s->lock);
@@ -90,8 +92,8 @@ static struct client_bytes *content_of(struct client_small *s, uint64_t inode, c
 int client_small_read(const struct curvine_file *f, const struct curvine_request *q)
 {
     struct client_small *s = f->cv->small;
-    struct state state;
-    const bool may_be_here = s && find_state(f, q, &state) && q->offset < state.size && q->length;
+    struct content_identity state;
+    const bool may_be_here = s && identify_content(f, q, &state) && q->offset < state.size && q->length;
     struct client_bytes *content = may_be_here ? content_of(s, q->attr.inode, &state) : NULL;
     if (!content)
         return -ENOENT;
@@ -127,8 +129,8 @@ static struct client_small *small_of(struct curvine *cv)
 void client_small_keep(const struct curvine_file *f, const struct curvine_request *q, uint32_t n)
 {
     const uint64_t inode = q->attr.inode;
-    struct state state;
-    struct client_small *s = find_state(f, q, &state) && !q->offset && n == state.size ? small_of(f->cv) : NULL;
+    struct content_identity state;
+    struct client_small *s = identify_content(f, q, &state) && !q->offset && n == state.size ? small_of(f->cv) : NULL;
     if (!s || atomic_exchange(&s->recent[inode % RECENT], inode) != inode)
         return;
     struct small_file *file = malloc(sizeof(*file));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * CURVINE_KEEP_SMALL: a cache of the content of small files. An entry belongs to one state of a file, and each open
- * names the current state. So nothing has to invalidate an entry. Any thread for a light file, otherwise on the loop.
+ * Caches the content of small files for CURVINE_KEEP_SMALL. An entry belongs to one version of a file, and each open
+ * names the current version. So nothing has to invalidate an entry. Any thread for a light file, otherwise on the loop.
  */
 #pragma once
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the steps of a request by path, and resolves its path to inodes: see client_steps.h. */
+/* Runs a request by path as a sequence of requests by inode (steps), and resolves its path: see client_steps.h. */
 #include "client/api/client_steps.h"
 
 #include <errno.h>
@@ -102,7 +102,7 @@ static struct text unwalked(const struct path_call *p)
     return (struct text){(const char *)done->p + at, (uint32_t)done->n - at};
 }
 
-/* OP_WANTS_FILE is only for the step that finds the last name. */
+/* Returns whether this step gets OP_WANTS_FILE. Only the step that finds the path's last name does. */
 static bool wants_file(const struct path_call *p, const struct curvine_request *step)
 {
     return p->head_flags & OP_WANTS_FILE && !p->walk.rest.n && !p->walk.wants_directory &&
@@ -181,9 +181,9 @@ static bool is_cached(struct path_call *p, struct curvine_request *q)
     return hit;
 }
 
-/* Passes the next name without a request, if a cached step allows that. Above its key's subtree, the name cache has
- * nothing. The last name needs current attributes. */
-static bool passes(struct path_call *p)
+/* Steps over the next name of the path without a request, if a cached permission allows that. Above the key's
+ * subtree, the name cache has nothing. The last name is never skipped, since it needs current attributes. */
+static bool skip_passable_name(struct path_call *p)
 {
     const struct text left = unwalked(p), name = client_first_component(left);
     const uint64_t parent = p->attr.inode ?: CURVINE_ROOT;
@@ -196,16 +196,16 @@ static bool passes(struct path_call *p)
 
 /* ---- walking ---- */
 
-static void walk_on(struct path_call *p);
+static void continue_walk(struct path_call *p);
 
 /* Returns a request with this op for the next name of the path. */
-static struct curvine_request on_name(const struct path_call *p, enum curvine_op op)
+static struct curvine_request request_for_next_name(const struct path_call *p, enum curvine_op op)
 {
     struct text name = client_first_component(unwalked(p));
     return (struct curvine_request){.op = op, .inode = p->attr.inode, .name = {name.p, name.n}};
 }
 
-static void enter(struct path_call *p, const struct curvine_request *completed)
+static void enter_found_name(struct path_call *p, const struct curvine_request *completed)
 {
     if (completed->op != CURVINE_GETATTR)
         p->at += completed->name.n + 1;
@@ -213,8 +213,9 @@ static void enter(struct path_call *p, const struct curvine_request *completed)
     p->attr = completed->attr;
 }
 
-/* Returns whether the walk has more names to look up. Otherwise found() has run. */
-static bool go_on(struct path_call *p, int more)
+/* Moves on to the next part of the path, and returns whether there are names to look up. Otherwise found() has run.
+ * more: the result of client_walk_found(). */
+static bool has_more_names(struct path_call *p, int more)
 {
     int r = more > 0 ? client_walk_next(&p->walk) : more;
     if (more <= 0 || r < 0) {
@@ -229,16 +230,17 @@ static void on_lookup(struct path_call *p, int result);
 
 static void on_made(struct path_call *p, int result)
 {
-    const struct curvine_request lookup = on_name(p, CURVINE_LOOKUP);
+    const struct curvine_request lookup = request_for_next_name(p, CURVINE_LOOKUP);
     if (result == -EEXIST)
         return path_step(p, &lookup, on_lookup);
     if (result < 0)
         return p->found(p, result);
-    enter(p, &p->step);
-    walk_on(p);
+    enter_found_name(p, &p->step);
+    continue_walk(p);
 }
 
-/* A catalog or a manifest may name a file that another program has only just written to the bucket. */
+/* Returns whether a name that the master lacks should be looked up in the store. That is for opens of existing
+ * files: a table's catalog or manifest may name a file that another program has only just written to the bucket. */
 static bool must_query_store(const struct path_call *p)
 {
     return p->request->op == CURVINE_GET || (p->request->op == CURVINE_OPEN && !(p->request->flags & O_CREAT));
@@ -254,13 +256,13 @@ static void on_missing(struct path_call *p)
 {
     if (must_query_store(p) && p->attr.inode &&
         (p->attr.flags & (CURVINE_BUCKET_FIRST | ATTR_STAGED)) == CURVINE_BUCKET_FIRST) {
-        const struct curvine_request lookup = on_name(p, CURVINE_LOOKUP);
+        const struct curvine_request lookup = request_for_next_name(p, CURVINE_LOOKUP);
         p->head_flags |= OP_QUERY_STORE;
         return path_step(p, &lookup, on_query_done);
     }
     if (!(p->walk.flags & CURVINE_PARENTS) || !p->attr.inode || !client_walk_is_given(&p->walk, unwalked(p)))
         return p->found(p, -ENOENT);
-    struct curvine_request make = on_name(p, CURVINE_MKDIR);
+    struct curvine_request make = request_for_next_name(p, CURVINE_MKDIR);
     make.mode = p->request->op == CURVINE_MKDIR ? p->request->mode : 0777;
     make.umask = p->request->umask;
     path_step(p, &make, on_made);
@@ -270,8 +272,8 @@ static void on_lookup(struct path_call *p, int result)
 {
     if (result < 0)
         return result == -ENOENT ? on_missing(p) : p->found(p, result);
-    enter(p, &p->step);
-    walk_on(p);
+    enter_found_name(p, &p->step);
+    continue_walk(p);
 }
 
 static void on_target(struct path_call *p, int result)
@@ -279,23 +281,24 @@ static void on_target(struct path_call *p, int result)
     struct text left = unwalked(p);
     if (result == 0)
         result = client_walk_found(&p->walk, &p->attr, (struct curvine_text){left.p, left.n}, p->step.data);
-    if (go_on(p, result))
-        walk_on(p);
+    if (has_more_names(p, result))
+        continue_walk(p);
 }
 
 static void on_walked(struct path_call *p, int result)
 {
     p->head_flags &= must_query_store(p) ? ~OP_QUERY_STORE : ~0u;
-    if (result == -ENOENT && p->walk.flags & CURVINE_PARENTS) { /* find out which name is missing */
+    /* Look the names up one by one, to find the missing one. */
+    if (result == -ENOENT && p->walk.flags & CURVINE_PARENTS) {
         p->by_names = true;
-        return walk_on(p);
+        return continue_walk(p);
     }
     p->attr = p->step.attr;
-    if (go_on(p, result < 0 ? result : client_walk_found(&p->walk, &p->attr, p->step.rest, p->step.data)))
-        walk_on(p);
+    if (has_more_names(p, result < 0 ? result : client_walk_found(&p->walk, &p->attr, p->step.rest, p->step.data)))
+        continue_walk(p);
 }
 
-static void walk_on(struct path_call *p)
+static void continue_walk(struct path_call *p)
 {
     if (!p->by_names) {
         const struct curvine_text path = {(const char *)p->walk.done.p, (uint32_t)p->walk.done.n};
@@ -309,22 +312,22 @@ static void walk_on(struct path_call *p)
             return path_step(p, &(struct curvine_request){.op = CURVINE_READLINK, .inode = p->attr.inode}, on_target);
         if (p->attr.inode && !left) {
             const struct curvine_text none = {0};
-            if (!go_on(p, client_walk_found(&p->walk, &p->attr, none, none)))
+            if (!has_more_names(p, client_walk_found(&p->walk, &p->attr, none, none)))
                 return;
             continue;
         }
         if (p->attr.inode && !S_ISDIR(p->attr.mode))
             return p->found(p, -ENOTDIR);
-        if (passes(p))
+        if (skip_passable_name(p))
             continue;
         struct curvine_request lookup = p->attr.inode
-                                            ? on_name(p, CURVINE_LOOKUP)
+                                            ? request_for_next_name(p, CURVINE_LOOKUP)
                                             : (struct curvine_request){.op = CURVINE_GETATTR, .inode = CURVINE_ROOT};
         if (!is_cached(p, &lookup))
             return path_step(p, &lookup, on_lookup);
         if (lookup.result < 0)
             return on_missing(p);
-        enter(p, &lookup);
+        enter_found_name(p, &lookup);
     }
 }
 
@@ -333,8 +336,8 @@ static void find(struct path_call *p, struct text path, uint64_t flags, path_the
     int r = client_walk_begin(&p->walk, path, flags | (p->request->path_flags & CURVINE_NO_SYMLINKS));
     p->found = found;
     p->by_names = client_view_of(p->cv) && !(p->head_flags & OP_FOR_TICKET);
-    if (go_on(p, r < 0 ? r : 1))
-        walk_on(p);
+    if (has_more_names(p, r < 0 ? r : 1))
+        continue_walk(p);
 }
 
 void path_find(struct path_call *p, const char *path, uint64_t flags, path_then *found)
@@ -342,7 +345,8 @@ void path_find(struct path_call *p, const char *path, uint64_t flags, path_then 
     find(p, text_of(path), flags & CURVINE_FOLLOW, found);
 }
 
-/* The directory's text ends in '/', so the walk follows a symlink there and takes nothing but a directory. */
+/* Resolves the directory of a path's last name. That directory's text ends in '/', so the walk follows a symlink
+ * there and accepts only a directory. */
 void path_find_parent(struct path_call *p, const char *path, uint64_t flags, struct curvine_text *ret_name,
                       path_then *found)
 {
@@ -353,7 +357,8 @@ void path_find_parent(struct path_call *p, const char *path, uint64_t flags, str
     find(p, directory, flags & CURVINE_PARENTS, found);
 }
 
-/* p->looks counts the missing directories. */
+/* Searches upwards for the deepest directory of the path that exists, for CURVINE_PREFIXES. p->lookups counts the
+ * missing directories. */
 static void on_prefix(struct path_call *p, int result)
 {
     const uint32_t end = (uint32_t)(p->last.p - p->path);

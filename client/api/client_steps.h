@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A request by path is a sequence of requests by inode, its steps. client_steps.c runs them and finds inodes;
- * client_by_path.c says which steps each operation takes.
+ * Declares how requests by path are run. Such a request is a sequence of requests by inode, its steps. client_steps.c
+ * runs them and finds inodes; client_by_path.c says which steps each operation takes.
  *
  * The submitting thread continues as far as the name cache serves it. From the first step on, the call belongs to the
  * loop, or to whichever thread ends a step on a light file. So a caller must not touch the call after any function
@@ -54,10 +54,10 @@ struct path_call {
     char first_byte;
 
     struct loop_job end_job, cancel_job;
-    bool ends_anywhere; /* done() is the library's own */
+    bool ends_anywhere; /* done() is the library's own, so it may run on any thread */
     bool may_end;       /* done() may run on this thread: ends_anywhere, or this is the loop */
     bool stepping, cancelled, cancelling, ended;
-    bool insists; /* the remaining steps clean up, so they are not cancelled */
+    bool insists; /* the remaining steps clean up, so a cancellation does not stop them */
     uint32_t copies[];
 };
 
@@ -85,8 +85,9 @@ void path_end_as_step(struct path_call *p, int result);
 void path_cancel(struct curvine_request *q); /* on the loop */
 
 /*
- * client_publish.c. Without a file, the gateway publishes the staged file at path2, or a copy that the bucket makes of the inode
- * inode2 in the version `size`, with the record `value` (MSG publish).
+ * Runs the steps of CURVINE_PUBLISH (client_publish.c). Only the gateway may call it without an open file. It then
+ * publishes the temporary file at path2, or a copy that the bucket makes of version `size` of inode2, with the object's
+ * metadata in `value` (MSG publish).
  */
 void path_publish(struct path_call *p);
 /* client_link_copy.c: publishes a copy of p->inode2 as p->last in the directory p->attr. */

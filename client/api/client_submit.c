@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A request by inode becomes a call to the master or an operation on content, and a response becomes its results. */
+/* Submits a request by inode, as a call to the master or as an operation on an open file, and turns the master's
+ * response into its results. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -59,7 +60,8 @@ static int take_response(struct client_call *call, int result, const struct rpc_
     q->lease_ms = lease_ms;
     if (result == 0)
         result = client_save_name(call->cv, q);
-    if (result < 0 && opens(q) && q->handle) /* the leader has opened it, but we have no file */
+    /* Close the handle that the leader has opened, since we have no file for it. */
+    if (result < 0 && opens(q) && q->handle)
         client_handle_back(call->cv, q->attr.inode, q->handle);
     return result;
 }
@@ -207,7 +209,8 @@ enum client_light_way client_submit_light(struct curvine *cv, struct curvine_req
     return is_content(q) ? client_io_start_light(cv, q) : LIGHT_DECLINED;
 }
 
-/* A mount counts the file as open in done(). A notice before that would leave old pages in the kernel. */
+/* Serves a request on a light file without the control loop. During a mount's open it keeps notices out until done()
+ * has run. The mount counts the file as open only there, and an earlier notice would leave old pages in the kernel. */
 bool client_submit_anywhere(struct curvine *cv, struct curvine_request *q)
 {
     const bool excludes_notices = q->op == CURVINE_OPEN && cv->mount_point && !loop_is_here(cv->loop);
@@ -229,7 +232,7 @@ void client_submit_once(struct curvine *cv, struct curvine_request *q, struct re
     if (is_content(q))
         return client_submit(cv, q, 0);
     bool only_opens = q->op == CURVINE_OPEN && stage == RESUME_ENDED && record->result == 0 && !record->handle;
-    if (only_opens) /* a delegation has logged the truncation */
+    if (only_opens) /* do not truncate again: a delegation has logged the truncation */
         q->flags &= ~(uint32_t)O_TRUNC;
     struct client_call *call = prepare(cv, q, 0, (struct client_job){0});
     call->record = call->once ? record : NULL;

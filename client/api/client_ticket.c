@@ -69,7 +69,7 @@ static struct curvine_ticket encode_ticket(struct curvine *cv, uint64_t salt, st
 {
     struct curvine_ticket ticket;
     t->checksum = checksum_of(cv, salt, t);
-    if (!cv->ticket_seed) /* the leader is lost */
+    if (!cv->ticket_seed) /* without a leader there is no seed, so the ticket stays empty */
         return (struct curvine_ticket){0};
     memcpy(&ticket, t, sizeof(ticket));
     return ticket;
@@ -162,8 +162,9 @@ static uint64_t left_ns(const struct curvine *cv, const struct client_path_lease
     return d->until_ns - min(l->leader_ns + (now_ns - l->requested_ns), d->until_ns);
 }
 
-/* Another process may have seen a state whose notices have not reached us yet. They come before our next states. Until
- * then our catalog must not fill tickets of that state. */
+/* Checks a file's ticket against its directory's. Another process may have made that ticket from a directory state
+ * whose notices have not reached us yet. They arrive before the next state that the leader sends us. Until then, our
+ * catalog must not fill tickets of that state. */
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
                                         struct curvine_ticket *directory, uint64_t salt,
                                         struct catalog_state *ret_state)
@@ -292,7 +293,7 @@ struct curvine_file *client_ticket_open(struct curvine *cv, const struct curvine
     assert_on_loop(cv->loop);
     if (!decode_ticket(cv, salt, ticket, &t) || !t.inode)
         return NULL;
-    if (client_inode_find(cv, t.inode)) /* the inode's open files must not get an old layout */
+    if (client_inode_find(cv, t.inode)) /* refuse, so that the inode's open files do not get an old layout */
         return NULL;
     const struct client_object o = object_of(&t, caller);
     *ret_attr = o.attr;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Opens files by a ticket (curvine_reread.h). Such a file has no handle at the master, so its blocks may be deleted,
- * and a read then fails. On the loop, except for light files.
- * A ticket is valid only with the salt that it was made with, which stands for the user and for what they requested.
+ * and a read then fails. A ticket is valid only with the *salt* that it was made with, a hash of the user and of what
+ * they requested. On the loop, except for light files.
  */
 #pragma once
 
@@ -29,16 +29,17 @@ struct curvine_ticket client_ticket_of_object(struct curvine *cv, const struct r
 
 enum ticket_verdict {
     TICKET_VALID,
-    TICKET_FILL, /* only the directory's ticket is valid: open by the catalog, and ticket it with *ret_state */
-    TICKET_OLD,  /* request the states from the leader */
+    TICKET_FILL, /* only the directory's ticket is valid: open by the catalog, and make the ticket with *ret_state */
+    TICKET_OLD,  /* the leader has to confirm the attachment's and the directory's state */
 };
-/* Checks a ticket against its directory's. Near the end of the directory's ticket, it counts a use there and sets
- * ret_state->renew_ms. */
+/* Checks a file's ticket against the ticket of its directory. If the directory's ticket expires soon, this counts a
+ * use in it and sets ret_state->renew_ms. */
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
                                         struct curvine_ticket *directory, uint64_t salt,
                                         struct catalog_state *ret_state);
-/* Returns whether to renew a directory's ticket early, which reports its uses and fetches what a new listing allows. s:
- * from client_ticket_judge(). True a few times before the ticket's end. */
+/* Returns whether to renew a directory's ticket before it expires, which is true a few times near its end. The
+ * renewal reports the ticket's uses, and brings the longer validity that a new listing allows. s: from
+ * client_ticket_judge(). */
 bool client_ticket_renews_early(struct curvine *cv, const struct catalog_state *s);
 /* Return whether a ticket is valid, and whether it is due: not valid, or near the end of the directory's ticket or of
  * the lease. directory may be NULL. */
@@ -48,7 +49,8 @@ bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *ticke
                           const struct curvine_ticket *directory, uint64_t salt);
 /* Returns the uses that reads have counted since the last call. */
 uint32_t client_ticket_take_uses(struct curvine_ticket *directory);
-/* A request that was sent at requested_ns has brought states with a lease. Returns the ticket of its directory. */
+/* Returns a directory's new ticket, from the leased state `s` in the response to a request that was sent at
+ * requested_ns. */
 struct curvine_ticket client_ticket_of_directory(struct curvine *cv, const struct curvine_ticket *former,
                                                  const struct catalog_state *s, uint64_t requested_ns, uint64_t salt);
 /* Renews the ticket of a file that a walk has found. False: the ticket does not match the file's current state. */
@@ -67,6 +69,6 @@ struct curvine_file *client_ticket_open_light(struct curvine *cv, const struct c
                                               const struct curvine_ticket *directory, uint64_t salt,
                                               struct curvine_attr *ret_attr);
 
-/* Check this after each read: another open, or a renewal, may have brought a newer layout than that of the ticket's
- * version. */
+/* Returns whether the file still has the ticket's version. Check it after each read: another open, or a renewal, may
+ * have brought a newer layout. */
 bool client_ticket_holds(const struct curvine_file *f, uint64_t version);

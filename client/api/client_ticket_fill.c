@@ -49,8 +49,8 @@ static void put_state(struct fill *f, const struct rec_catalog_path_state *e)
     if (sample->directory && s.attachment_state)
         *sample->directory =
             client_ticket_of_directory(cv, sample->directory, &s, call_of(&f->call.q)->sent_ns, sample->salt);
-    /* A directory's ticket says when its names are too old. Without one nothing would check the age later, so it must
-     * be fresh now. */
+    /* Without a directory's ticket, fill the file's ticket only if its name is fresh now. Nothing else would check
+     * the name's age later. */
     const bool is_fresh = s.until_ns > s.now_ns;
     if (e->object.inode && (sample->directory || is_fresh))
         *sample->ticket = client_ticket_of_object(cv, &e->object, sample->salt, s.directory_state);
@@ -73,8 +73,8 @@ static void end_fill(struct fill *f, int result)
     path_end(p, p->cancelled ? -CV_CANCELLED : result);
 }
 
-/* Fills the tickets from the response. Reads report their own errors, but a reader of URLs must learn of an outage, so
- * that it does not wait again. */
+/* Fills the tickets from the response. An error is dropped, since the reads report their own. Only a reader of URLs
+ * gets it, so that it learns of an outage and does not wait again. */
 static void on_response(struct client_master_call *m, int result)
 {
     struct fill *f = container_of(m, struct fill, call);
@@ -87,7 +87,8 @@ static void on_response(struct client_master_call *m, int result)
     end_fill(f, is_by_etag(f) ? result : 0);
 }
 
-/* Adds a path to the request if its ticket is due. Without leases, no directory's ticket becomes valid. */
+/* Adds a path to the request if its ticket needs filling or renewal. A path with a directory's ticket is skipped
+ * without the name cache, since only leases make that ticket valid. */
 static void request_if_due(struct fill *f, uint32_t place, const char *path, struct buf *list)
 {
     struct curvine *cv = f->p->cv;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * CURVINE_FILL_TICKETS: one catalog_renew resolves the paths of many samples, for all processes that share their
- * tickets. Tickets that it does not fill are left to walks, which can wait for a store. An older leader renews only the
- * directories.
+ * Implements CURVINE_FILL_TICKETS: one catalog_renew request fills the tickets of many paths, for all processes that
+ * share them. A ticket that it does not fill is left to an ordinary lookup, which can wait for a store. An older leader
+ * renews only the directories' tickets.
  */
 #pragma once
 
@@ -12,5 +12,5 @@
  * also fails with the errors of the cluster. */
 #define CLIENT_FILL_BY_ETAG 0x01000000
 
-/* The job of p->end_job, on the loop. It ends the call. */
+/* Runs a CURVINE_FILL_TICKETS request and ends it. It is posted to the loop as path_call.end_job. */
 void client_ticket_fill(struct loop_job *job);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* curvine_run() and client_query(): wait for a request. */
+/* Implements curvine_run() and client_query(), which submit a request and block until it has ended. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

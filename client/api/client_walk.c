@@ -76,7 +76,8 @@ static int append_component(struct buf *path, struct text c)
     return r ? r : buf_append(path, c.p, c.n);
 }
 
-/* Move components from rest to done up to the next "." or "..", which are dealt with when they come first. */
+/* Moves components from `rest` to `done`. "." is dropped. A ".." removes the last name of `done` if it comes first,
+ * and otherwise ends the move, so that the names before it are looked up. */
 int client_walk_next(struct client_walk *w)
 {
     struct text left = {(const char *)w->rest.p, (uint32_t)w->rest.n};

@@ -12,7 +12,8 @@
 #include "base/text.h"
 #include "client/curvine.h"
 
-/* done + "/" + rest is the requested path, done being canonical ("" or "a/b"). All zero is a valid start. */
+/* The state of resolving one path. The path is `done` + "/" + `rest`, and `done` is canonical ("" or "a/b"). All
+ * zero is a valid start. */
 struct client_walk {
     struct buf done, rest;
     uint64_t flags; /* enum curvine_path_flag */
@@ -27,15 +28,16 @@ int client_walk_begin(struct client_walk *w, struct text path, uint64_t flags);
 int client_walk_next(struct client_walk *w);
 void client_walk_fini(struct client_walk *w);
 
-/* Is a symlink to be followed, with this much of `done` after it? */
+/* Returns whether to follow a symlink that has `unwalked` bytes of `done` after it. */
 bool client_walk_follows(const struct client_walk *w, uint32_t unwalked);
 
-/* The lookup of `done` has ended at attr, before `unwalked`. target: that of a symlink. Returns 1: continue; 0: attr is
- * the result. */
+/* Reports that the lookup of `done` has ended at the inode `attr`, with the part `unwalked` left. target: the
+ * target, if attr is a symlink. Returns 1: continue; 0: attr is the result. */
 int client_walk_found(struct client_walk *w, const struct curvine_attr *attr, struct curvine_text unwalked,
                       struct curvine_text target);
 
-/* Did the caller name the first component of `unwalked`, the end of `done`? */
+/* Returns whether the first component of `unwalked`, which is the end of `done`, comes from the caller's path and
+ * not from a symlink. */
 bool client_walk_is_given(const struct client_walk *w, struct text unwalked);
 
 /* The first component, after slashes; empty at the end. */

@@ -78,8 +78,8 @@ bool cluster_any_up(const struct cluster_map *m, uint64_t except)
     return false;
 }
 
-/* Bytes of [0, total) that lie in block index. */
-static uint32_t share(uint64_t total, uint32_t index, uint32_t block_bytes)
+/* Returns how many bytes of [0, total) lie in the block with this index. */
+static uint32_t bytes_in_block(uint64_t total, uint32_t index, uint32_t block_bytes)
 {
     uint64_t start = (uint64_t)index * block_bytes;
     return total <= start ? 0 : (uint32_t)min(total - start, (uint64_t)block_bytes);
@@ -124,7 +124,7 @@ static struct block_place place_of(const struct blocks *b, uint32_t index, const
                 .epoch = e ? e->epoch : 0,
                 .valid_length = e ? e->valid_length : 0,
                 .base_version = b->layout.base_version,
-                .base_length = share(b->layout.base_bytes, index, b->block_bytes),
+                .base_length = bytes_in_block(b->layout.base_bytes, index, b->block_bytes),
                 .block_bytes = b->block_bytes,
                 .file_bytes = b->attr.size,
                 .attachment = b->layout.attachment,
@@ -141,11 +141,11 @@ static struct block_place place_of(const struct blocks *b, uint32_t index, const
     return p;
 }
 
-/* Visits the blocks of the under file system in [from, to), which have no row. */
+/* Calls each() for the blocks in [from, to) whose content is in the store. They have no row at the master. */
 static int base_blocks(const struct blocks *b, uint32_t from, uint32_t to)
 {
     int r = 0;
-    for (uint32_t i = from; r == 0 && i < to && share(b->layout.base_bytes, i, b->block_bytes); i++) {
+    for (uint32_t i = from; r == 0 && i < to && bytes_in_block(b->layout.base_bytes, i, b->block_bytes); i++) {
         struct block_place p = place_of(b, i, NULL);
         r = b->each(&p, b->arg);
     }
@@ -190,7 +190,7 @@ int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t
     }
 }
 
-/* What one worker is queried for. */
+/* One worker's part of a query of how much is cached. */
 struct presence_query {
     struct msg_presence request;
     uint8_t inodes[PRESENCE_MAX * 8];

@@ -11,13 +11,15 @@
 #include "base/namespace_path.h"
 #include "client/tree/client_listing.h"
 
-#define SMALL_NAMES 16u /* a directory with fewer files and no subdirectory costs mostly its round trip */
-#define AHEAD_MIN   8u  /* after this many small directories in a row, as many more are listed in parallel */
+/* A directory with fewer files and no subdirectory is small: listing it costs mostly the round trip. */
+#define SMALL_NAMES 16u
+#define AHEAD_MIN   8u /* after this many small directories in a row, as many more are listed in parallel */
 #define AHEAD_MAX   32u
 
 /*
- * The master sorts the directory "a" before the file "a.txt", but the path "a/x" comes after it. So TREE_BY_PATH holds a directory back
- * until the next name is greater than its own with a '/'. Each held name is a prefix of those held after it, so they form a stack.
+ * A directory whose visit is postponed. The master sorts the directory "a" before the file "a.txt", but the path "a/x"
+ * comes after that file. So TREE_BY_PATH holds a directory back until the next name is greater than its own with a '/'.
+ * Each postponed name is a prefix of the later ones, so they form a stack.
  */
 struct held_directory {
     struct curvine_attr attr;
@@ -94,7 +96,7 @@ static struct client_listing take_listing(const struct tree_walk *how, struct tr
     return listing_of(how, inode);
 }
 
-static int visit(struct tree_walker *w, struct tree_entry e)
+static int visit_entry(struct tree_walker *w, struct tree_entry e)
 {
     const struct tree_walk *how = &w->how;
     const bool descends = S_ISDIR(e.attr.mode) && e.depth < how->depth_max;
@@ -120,10 +122,11 @@ static int visit_name(struct tree_walker *w, struct curvine_text name, const str
     l->weight += S_ISDIR(attr->mode) ? SMALL_NAMES : 1;
     const struct tree_entry e = {.depth = l->self.depth + 1, .parent = l->self.attr.inode, .name = name, .attr = *attr};
     int r = set_path(w, l->path_n, name);
-    return r < 0 ? r : visit(w, e);
+    return r < 0 ? r : visit_entry(w, e);
 }
 
-/* Takes the last held directory off the stack, unless the next name comes before what is in it. */
+/* Pops the last postponed directory if it is due. NULL: there is none, or the next name sorts before the paths in
+ * it. */
 static const struct held_directory *take_due(struct tree_level *l)
 {
     if (!l->held.n)
@@ -136,7 +139,7 @@ static const struct held_directory *take_due(struct tree_level *l)
     return h;
 }
 
-static int hold(struct tree_level *l, const struct curvine_dirent *e)
+static int postpone_directory(struct tree_level *l, const struct curvine_dirent *e)
 {
     memcpy(l->held_name, e->name.p, e->name.n);
     return buf_append(&l->held, &(struct held_directory){e->attr, e->name.n}, sizeof(struct held_directory));
@@ -185,7 +188,8 @@ int tree_walker_step(struct tree_walker *w)
         return visit_name(w, (struct curvine_text){l->held_name, due->name_n}, &due->attr);
     const struct curvine_dirent *e = take(l->next);
     if (e)
-        return w->how.order == TREE_BY_PATH && S_ISDIR(e->attr.mode) ? hold(l, e) : visit_name(w, e->name, &e->attr);
+        return w->how.order == TREE_BY_PATH && S_ISDIR(e->attr.mode) ? postpone_directory(l, e)
+                                                                     : visit_name(w, e->name, &e->attr);
     const struct tree_entry self = l->self;
     tree_walker_leave(w);
     return w->how.order == TREE_AFTER ? emit_entry(w, self) : 0;
@@ -203,7 +207,7 @@ int tree_walker_start(struct tree_walker *w, const struct tree_walk *how, const 
     w->how = *how;
     int r = how->top ? 0 : curvine_run(how->cv, &top);
     r = r ? r : set_path(w, 0, (struct curvine_text){path, n});
-    return r ? r : visit(w, (struct tree_entry){.name = name, .attr = how->top ? *how->top : top.attr});
+    return r ? r : visit_entry(w, (struct tree_entry){.name = name, .attr = how->top ? *how->top : top.attr});
 }
 
 void tree_walker_fini(struct tree_walker *w)

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The catalog's tables: see client_catalog.h. A *page* has the metadata of 1,024 consecutive inodes. Files that were
- * listed together have neighbouring ids, so the shape of the tree does not matter. A *single* is the entry of one file,
- * which comes with the response to a miss. It serves the open that follows a lookup.
+ * Stores the catalog, the client's cache of the names and layouts of unchanged objects (client_catalog.h). A *page* has
+ * the metadata of 1,024 consecutive inodes. Files that were listed together have neighbouring ids, so the shape of the
+ * tree does not matter. A *single* is the entry of one file, which comes with the response to a miss. It serves the
+ * open that follows a lookup.
  *
- * Misses pay for requests. The client fetches a page once its misses have cost the leader as much as the page will. So one
- * of a thousand hosts never fetches it, a lone host soon does, and neither costs over twice the cheaper way. This is the
- * break-even rule of the ski rental problem.
+ * The client fetches a page once its misses have cost the leader as much as the page will. So one of a thousand hosts
+ * never fetches it, a lone host soon does, and neither costs over twice the cheaper way. This is the break-even rule of
+ * the ski rental problem.
  *
- * The client fetches a page again after 16 misses, or sooner if the page lacks a file that was opened before. Each fetch
- * that gains fewer than 16 entries doubles the misses that the next one needs.
+ * The client fetches a page again after 16 misses, or sooner if the page lacks a file that was opened before. Each
+ * fetch that gains fewer than 16 entries doubles the misses that the next one needs.
  */
 #include "client/cache/client_catalog.h"
 
@@ -29,24 +30,26 @@
 #include "base/list.h"
 #include "wire/objects.h"
 
-#define ID_BITS       48 /* no leader gives larger ids */
-#define OUTDATED      4096u
-#define PATIENCE_MIN  16u /* misses that pay for a request; it doubles after each request that gained less */
+#define ID_BITS  48 /* no leader gives larger ids */
+#define OUTDATED 4096u
+/* Misses before a request is worth sending; the number doubles after each request that gained less. */
+#define PATIENCE_MIN  16u
 #define PATIENCE_MAX  4096u
 #define HURRIES_NS    (60 * NS_PER_S) /* after this long, a useful page may be fetched early again */
 #define RENEWAL_SLOTS 8u              /* the number of time slots for renewals within a directory's renew_ms */
 #define KINDS_NEAR    8u
 #define KINDS_MAX     (4 * CATALOG_PAGE_INODES)
-/* A page must outlast the names that a kernel has from it, or a notice could not invalidate them. */
+/* How long a full catalog keeps an unused page. A page must outlast the names that the kernel has cached from it, or
+ * a notice could not invalidate them. */
 #define IDLE_IF_FULL_NS (60 * NS_PER_S)
 #define IDLE_NS         (3600 * NS_PER_S)
 
 /* The attributes that most neighbouring files share. Times are relative to mtime, and blocks to the size. */
-struct kind {
+struct shared_attrs {
     uint64_t rights, version, base_version, overwrites, ctime_ns, btime_ns, blocks;
     uint32_t mode, nlink, uid, gid, flags, attachment, layout_flags, block_shift;
 };
-static_assert(sizeof(struct kind) == 88, "it has no padding, so memcmp() compares it");
+static_assert(sizeof(struct shared_attrs) == 88, "it has no padding, so memcmp() compares it");
 
 struct __attribute__((packed)) entry {
     uint64_t next : ID_BITS; /* the next inode with the same name hash; 0: none */
@@ -58,7 +61,8 @@ struct __attribute__((packed)) entry {
     char name[]; /* the name, followed by the file's content if that is inline */
 };
 
-struct patience {
+/* Counts the misses until a request is worth sending: PATIENCE_MIN << doublings. */
+struct miss_backoff {
     uint32_t misses, doublings;
 };
 
@@ -66,8 +70,8 @@ struct page {
     struct link link; /* key: inode / CATALOG_PAGE_INODES */
     struct list by_use;
     uint64_t used_ns, fetched_ns;
-    struct patience patience;
-    struct patience hurry; /* counts the misses of files that were opened before */
+    struct miss_backoff patience;
+    struct miss_backoff hurry; /* counts the misses of files that were opened before */
     uint64_t opened[CATALOG_PAGE_INODES / 64];
     struct buf entries, kinds;
     uint32_t *places; /* for each inode: its offset in `entries` + 1; 0: none. NULL: the page only counts misses */
@@ -86,7 +90,7 @@ struct single {
 
 struct freshness {
     uint64_t until_ns;
-    uint32_t uses; /* uses of the directory's names near the end of their freshness, since the last renewal */
+    uint32_t uses; /* lookups of the directory's names shortly before they expire, since the last renewal */
     bool is_needed;
 };
 
@@ -94,7 +98,7 @@ struct directory {
     struct link link; /* key: its inode */
     struct list of_all;
     struct freshness files, own;
-    uint64_t responded, changed; /* the stamps of the directory's last response and last notice */
+    uint64_t responded, changed; /* the leader's sequence numbers of the directory's last response and last notice */
     uint32_t renew_ms;
     uint32_t refs; /* one reference for the directory's own entry, and one for each entry in it */
 };
@@ -108,18 +112,19 @@ struct client_catalog {
     struct {
         bool wanted;
         uint64_t ended_ns;
-        uint32_t requested, gained; /* counts of directories */
-        struct patience patience;
+        uint32_t requested, gained; /* directories that the running renewal requested, and that it made fresh */
+        struct miss_backoff patience;
     } renewal;
-    uint64_t outdated[OUTDATED]; /* by inode: the stamp of the last notice, which may overtake a response */
+    /* By inode, in shared slots: the sequence number of the last notice, which may overtake a response. */
+    uint64_t outdated[OUTDATED];
 };
 
-static bool patience_runs_out(struct patience *p, uint32_t more)
+static bool backoff_count_miss(struct miss_backoff *p, uint32_t more)
 {
     return ++p->misses >= (PATIENCE_MIN << p->doublings) + more;
 }
 
-static void patience_restart(struct patience *p, bool has_paid)
+static void backoff_restart(struct miss_backoff *p, bool has_paid)
 {
     p->misses = 0;
     p->doublings = has_paid ? 0 : p->doublings + (PATIENCE_MIN << p->doublings < PATIENCE_MAX);
@@ -214,17 +219,17 @@ static uint64_t *opened_word(struct page *p, uint64_t inode)
     return &p->opened[inode % CATALOG_PAGE_INODES / 64];
 }
 
-/* The entry of an inode that is in a chain of names, so it must exist. */
-static struct entry *chained(const struct client_catalog *c, uint64_t inode)
+/* Returns the entry of an inode that is in a hash chain of names, and so must exist. */
+static struct entry *chained_entry(const struct client_catalog *c, uint64_t inode)
 {
     struct entry *e = entry_in(page_of(c, inode), inode);
     assert(e);
     return e;
 }
 
-static const struct kind *kind_at(const struct page *p, size_t index)
+static const struct shared_attrs *kind_at(const struct page *p, size_t index)
 {
-    return (const struct kind *)(const void *)p->kinds.p + index;
+    return (const struct shared_attrs *)(const void *)p->kinds.p + index;
 }
 
 static struct text name_of(const struct entry *e)
@@ -237,29 +242,29 @@ static uint64_t blocks_of(uint64_t size)
     return (size + 511) / 512;
 }
 
-static struct kind kind_of(const struct rec_catalog_entry *e, uint32_t attachment)
+static struct shared_attrs kind_of(const struct rec_catalog_entry *e, uint32_t attachment)
 {
     const struct rec_attr *a = &e->attr;
-    return (struct kind){.rights = e->rights,
-                         .version = a->version,
-                         .base_version = e->base_version,
-                         .overwrites = e->overwrites,
-                         .ctime_ns = a->ctime_ns - a->mtime_ns,
-                         .btime_ns = a->btime_ns - a->mtime_ns,
-                         .blocks = a->blocks - blocks_of(a->size),
-                         .mode = a->mode,
-                         .nlink = a->nlink,
-                         .uid = a->uid,
-                         .gid = a->gid,
-                         .flags = a->flags & ~ATTR_UNCHECKED,
-                         .attachment = attachment,
-                         .layout_flags = e->layout_flags,
-                         .block_shift = e->block_shift};
+    return (struct shared_attrs){.rights = e->rights,
+                                 .version = a->version,
+                                 .base_version = e->base_version,
+                                 .overwrites = e->overwrites,
+                                 .ctime_ns = a->ctime_ns - a->mtime_ns,
+                                 .btime_ns = a->btime_ns - a->mtime_ns,
+                                 .blocks = a->blocks - blocks_of(a->size),
+                                 .mode = a->mode,
+                                 .nlink = a->nlink,
+                                 .uid = a->uid,
+                                 .gid = a->gid,
+                                 .flags = a->flags & ~ATTR_UNCHECKED,
+                                 .attachment = attachment,
+                                 .layout_flags = e->layout_flags,
+                                 .block_shift = e->block_shift};
 }
 
 static struct curvine_attr attr_of(const struct page *p, const struct entry *e, uint64_t inode)
 {
-    const struct kind *k = kind_at(p, e->kind);
+    const struct shared_attrs *k = kind_at(p, e->kind);
     return (struct curvine_attr){.inode = inode,
                                  .size = e->size,
                                  .blocks = blocks_of(e->size) + k->blocks,
@@ -277,7 +282,7 @@ static struct curvine_attr attr_of(const struct page *p, const struct entry *e, 
 
 static void unpack(const struct page *p, const struct entry *e, uint64_t inode, struct catalog_file *ret)
 {
-    const struct kind *k = kind_at(p, e->kind);
+    const struct shared_attrs *k = kind_at(p, e->kind);
     ret->attr = attr_of(p, e, inode);
     ret->layout = (struct rec_layout){.base_version = k->base_version,
                                       .base_bytes = e->is_inline ? 0 : e->size,
@@ -315,9 +320,9 @@ static void name_unlink(struct client_catalog *c, const struct entry *e, uint64_
         *slot = e->next;
         return;
     }
-    struct entry *before = chained(c, *slot);
+    struct entry *before = chained_entry(c, *slot);
     while (before->next != inode)
-        before = chained(c, before->next);
+        before = chained_entry(c, before->next);
     before->next = e->next;
 }
 
@@ -326,7 +331,7 @@ static uint64_t name_find(const struct client_catalog *c, uint64_t parent, struc
 {
     uint64_t inode = c->names ? *name_slot(c, parent, name) : 0;
     while (inode) {
-        const struct entry *e = chained(c, inode);
+        const struct entry *e = chained_entry(c, inode);
         if (!e->outdated && e->parent == parent && text_equal(name_of(e), name))
             break;
         inode = e->next;
@@ -425,7 +430,7 @@ static void drop_idle(struct client_catalog *c, uint64_t now_ns)
 }
 
 /* Finds or adds a set of shared attributes in the page, and returns its index. Errors: -ENOMEM. */
-static int kind_put(struct page *p, const struct kind *k)
+static int kind_put(struct page *p, const struct shared_attrs *k)
 {
     const size_t count = p->kinds.n / sizeof(*k);
     for (size_t back = 1; back <= min(count, (size_t)KINDS_NEAR); back++)
@@ -465,7 +470,7 @@ static struct entry *entry_add(struct client_catalog *c, struct page *p, const s
 
 /* Returns whether the entry is outdated, or has a stale ATTR_UNCHECKED. A file loses that flag permanently, and without
  * a notice. */
-static bool is_behind(const struct entry *e, uint32_t flags)
+static bool needs_update(const struct entry *e, uint32_t flags)
 {
     return e->outdated || (e->unchecked && !(flags & ATTR_UNCHECKED));
 }
@@ -484,14 +489,14 @@ static bool entry_put(struct client_catalog *c, struct page *p, const struct rec
         from->name.n > UINT8_MAX || !has_whole_content(from))
         return false;
     struct entry *e = entry_in(p, inode);
-    if (e && !is_behind(e, from->attr.flags))
+    if (e && !needs_update(e, from->attr.flags))
         return false;
     if (e &&
         (e->is_inline || from->inline_data.n || e->parent != from->parent || !text_equal(name_of(e), from->name))) {
         entry_remove(c, p, inode);
         e = NULL;
     }
-    const struct kind k = kind_of(from, attachment);
+    const struct shared_attrs k = kind_of(from, attachment);
     const int kind = kind_put(p, &k);
     if (kind < 0 || (!e && !(e = entry_add(c, p, from))))
         return false;
@@ -527,7 +532,7 @@ void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const str
         trim(&p->entries);
         trim(&p->kinds);
         c->bytes += page_bytes(p);
-        patience_restart(&p->patience, gained >= PATIENCE_MIN);
+        backoff_restart(&p->patience, gained >= PATIENCE_MIN);
         if (gained && requested_ns >= p->fetched_ns + HURRIES_NS)
             p->hurry.doublings = 0;
         p->hurry.misses = 0;
@@ -538,15 +543,16 @@ void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const str
     pthread_mutex_unlock(&c->lock);
 }
 
-/* Returns whether to fetch a page early. A page lacks the last few files that an epoch has found or changed, and their
- * misses would need many epochs to pay for it. So it is fetched at once for a file that is read again. Each such fetch
- * doubles the price, since the file may never be in a page. */
+/* Returns whether to fetch a page again before the usual number of misses. A page may lack a few recently found or
+ * changed files, whose misses would take many epochs of training to reach that number. So the page is fetched at
+ * once when such a file is read again. Each early fetch doubles the misses needed for the next, since the file may
+ * never be in a page. */
 static bool fetches_early(struct page *p, uint64_t inode)
 {
     const uint32_t price = 1u << p->hurry.doublings;
     if (price >= PATIENCE_MIN || !(*opened_word(p, inode) >> inode % 64 & 1) || ++p->hurry.misses < price)
         return false;
-    p->hurry = (struct patience){.doublings = p->hurry.doublings + 1};
+    p->hurry = (struct miss_backoff){.doublings = p->hurry.doublings + 1};
     return true;
 }
 
@@ -556,7 +562,7 @@ static bool is_worth_a_page(struct client_catalog *c, uint64_t inode, uint64_t n
     if (!p)
         return false;
     if (p->places)
-        return patience_runs_out(&p->patience, 0) || fetches_early(p, inode);
+        return backoff_count_miss(&p->patience, 0) || fetches_early(p, inode);
     page_use(c, p, now_ns);
     return ++p->patience.misses >= bound(client_page_misses);
 }
@@ -566,9 +572,9 @@ int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t fla
     pthread_mutex_lock(&c->lock);
     drop_idle(c, now_ns);
     const struct entry *e = entry_in(page_of(c, inode), inode);
-    const int r = e && !is_behind(e, flags)  ? 0
-                  : c->bytes >= c->bytes_max ? -ENOSPC
-                                             : is_worth_a_page(c, inode, now_ns);
+    const int r = e && !needs_update(e, flags) ? 0
+                  : c->bytes >= c->bytes_max   ? -ENOSPC
+                                               : is_worth_a_page(c, inode, now_ns);
     pthread_mutex_unlock(&c->lock);
     return r;
 }
@@ -585,7 +591,7 @@ void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t fla
     pthread_mutex_unlock(&c->lock);
 }
 
-/* ---- singles. They do not count as bytes: a full catalog needs them most. ---- */
+/* ---- singles: they do not count against the size limit, since a full catalog needs them most ---- */
 
 static struct single *single_of(const struct client_catalog *c, uint64_t inode)
 {
@@ -677,7 +683,8 @@ static bool find_single(const struct client_catalog *c, uint64_t inode, struct c
 
 /* ---- serving ---- */
 
-/* Returns until when the name is fresh. A renewal is wanted a few times before that, and after enough misses. */
+/* Counts a use of a name, and returns until when it is fresh. Sets renewal.wanted a few times before the name
+ * expires, and after enough misses. */
 static uint64_t use_name(struct client_catalog *c, const struct entry *e, uint64_t inode, uint64_t now_ns)
 {
     struct directory *parent = directory_of(c, e->parent), *d = e->is_directory ? directory_of(c, inode) : parent;
@@ -685,7 +692,7 @@ static uint64_t use_name(struct client_catalog *c, const struct entry *e, uint64
     if (d->responded < parent->changed)
         f->until_ns = 0;
     if (now_ns >= f->until_ns) {
-        c->renewal.wanted |= patience_runs_out(&c->renewal.patience, c->renewal.requested / 64);
+        c->renewal.wanted |= backoff_count_miss(&c->renewal.patience, c->renewal.requested / 64);
     } else if (is_due(d, f, now_ns)) {
         f->uses++;
         c->renewal.wanted |= now_ns >= c->renewal.ended_ns + d->renew_ms * NS_PER_MS / RENEWAL_SLOTS;
@@ -740,7 +747,8 @@ bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_
     return known;
 }
 
-/* A directory may have new permissions, so its names wait for a renewal. If they were fresh, one miss starts it. */
+/* Invalidates an inode's entry. A directory may have new permissions, so its names also become invalid until a
+ * renewal. If they were fresh, the next miss starts that renewal. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret)
 {
     pthread_mutex_lock(&c->lock);
@@ -806,7 +814,7 @@ void client_catalog_end_renewal(struct client_catalog *c, uint64_t now_ns)
 {
     pthread_mutex_lock(&c->lock);
     if (c->renewal.gained || c->renewal.patience.misses >= PATIENCE_MIN)
-        patience_restart(&c->renewal.patience, c->renewal.gained);
+        backoff_restart(&c->renewal.patience, c->renewal.gained);
     c->renewal.wanted = false;
     c->renewal.ended_ns = now_ns;
     pthread_mutex_unlock(&c->lock);
@@ -844,7 +852,7 @@ void client_catalog_clear(struct client_catalog *c)
 
 static bool has_attachment(const struct page *p, uint32_t attachment)
 {
-    for (size_t i = 0; i < p->kinds.n / sizeof(struct kind); i++)
+    for (size_t i = 0; i < p->kinds.n / sizeof(struct shared_attrs); i++)
         if (kind_at(p, i)->attachment == attachment)
             return true;
     return false;
@@ -861,7 +869,7 @@ static void page_drop(struct client_catalog *c, struct page *p, uint32_t attachm
         else
             has_others |= e != NULL;
     }
-    p->patience = (struct patience){.misses = PATIENCE_MIN};
+    p->patience = (struct miss_backoff){.misses = PATIENCE_MIN};
     if (!has_others)
         page_free(c, p);
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The catalog: a packed cache of the names and layouts of unchanged objects in attachments (wire/catalog.h). Pages fill
- * it, and notices outdate single entries. An entry never expires, but its name counts only while its directory is
- * fresh. The catalog never says that a name is missing. Beside the pages it keeps the latest single entries, which
- * serve only opens.
+ * Declares the catalog, a compact cache of the names and layouts of unchanged objects in attachments (wire/catalog.h).
+ * It is filled in *pages* of neighbouring inodes, and notices invalidate individual entries. An entry never expires,
+ * but its name is valid only while its directory is fresh. The catalog never says that a name is missing. Beside the
+ * pages it keeps the latest singles, which serve only opens.
  *
- * A full catalog takes no more pages, unless some are unused: in a shuffled epoch, one page is as good as another. Any
- * thread. It reads no clock and sends nothing: api/client_local_open.c does.
+ * A full catalog evicts only unused pages, and else takes no more: when files are read in random order, one page is as
+ * good as another. Any thread may call it. It reads no clock and sends nothing: api/client_local_open.c does.
  */
 #pragma once
 
@@ -39,9 +39,10 @@ struct catalog_file {
  * session's lease. *ret_renew is set once when it is time for client_catalog_begin_renewal(). */
 bool client_catalog_serve(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns,
                           bool *ret_renew);
-/* Finds a file for an open, however old its name is. */
+/* Finds a file's entry by inode, for an open. It does not matter whether the name is still fresh. */
 bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_ns, struct catalog_file *ret);
-/* Appends the OBJECT_XATTR that came with a single entry, or nothing if the file has none. Each is served once. */
+/* Appends to *ret the OBJECT_XATTR that came with the file's single, or nothing if the file has none. It is served
+ * only once. False: it is not known. */
 bool client_catalog_take_record(struct client_catalog *c, uint64_t inode, struct buf *ret);
 /* Applies a NOTICE_CATALOG. True: a page had the entry, which is now in *ret. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret);
@@ -51,7 +52,8 @@ void client_catalog_put_atimes(struct client_catalog *c, const struct rec_notice
 /* Counts a miss for this inode, for which the leader gave these attr.flags. Returns 1: fetch its page; 0: do not;
  * -ENOSPC the catalog is full. */
 int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t flags, uint64_t now_ns);
-/* Call after each miss, even if no page can be fetched now. */
+/* Notes that the file was opened, if is_open, and that it has lost ATTR_UNCHECKED, if `flags` says so. Call it after
+ * each miss, even if no page can be fetched now. */
 void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t flags, bool is_open);
 void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_response *a,
                              uint64_t requested_ns);
@@ -59,7 +61,8 @@ void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const str
 void client_catalog_put_single(struct client_catalog *c, const struct rec_catalog_single *from,
                                const struct curvine_attr *attr);
 
-/* Append a struct rec_catalog_use, not encoded, for each directory that is old or soon will be. */
+/* Starts a renewal. Appends a struct rec_catalog_use, not encoded, to `uses` for each directory whose freshness has
+ * ended or ends soon. */
 void client_catalog_begin_renewal(struct client_catalog *c, uint64_t now_ns, struct buf *uses);
 void client_catalog_put_renewal(struct client_catalog *c, const struct msg_catalog_renew_response *a,
                                 uint64_t requested_ns);

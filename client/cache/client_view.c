@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The tables of the name cache: see client_view.h. */
+/* Stores the name cache: fixed-size tables of leased attributes and names. client_view.h has the rules. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -19,12 +19,12 @@ struct view_inode {
     struct curvine_attr attr;
     uint64_t requested_ns;
     bool outdated, written;
-    bool complete; /* a directory: names that the view lacks do not exist */
+    bool complete; /* for a directory: all its names are cached, so any other name does not exist */
 };
 
 struct view_name {
     uint64_t hash, directory, child, requested_ns, until_ns;
-    uint64_t used; /* client_view.uses at its last use */
+    uint64_t used; /* the value of client_view.uses when the name was last used, for eviction */
     uint32_t n;
     char name[];
 };
@@ -33,10 +33,10 @@ struct client_view {
     pthread_mutex_t lock;      /* guards all fields */
     uint64_t since_ns;         /* responses to requests from before this time are ignored */
     uint64_t until_ns;         /* the end of the lease from the session's last renewal */
-    struct view_inode *inodes; /* by id; the master gives out consecutive ids */
+    struct view_inode *inodes; /* indexed by inode id modulo the size, since the master gives out consecutive ids */
     struct view_name **names;
     uint64_t inode_count, set_count, uses;
-    uint64_t outdated[OUTDATED]; /* by hash: the stamp of the last notice */
+    uint64_t outdated[OUTDATED]; /* by hash of name or inode: the sequence number of the last notice */
 };
 
 struct client_view *client_view_new(void)

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The view is the name cache. It has what a handle knows under leases: attributes, names, and directories of which it
- * knows all names. Callers' threads read it without the master and without the library's loop. Responses fill it and
- * notices empty it.
+ * Declares the name cache (the *view*). It has what a handle knows under leases: attributes, names, and directories of
+ * which it knows all names. Callers' threads read it without the master and without the library's loop. Responses fill
+ * it and notices invalidate it.
  *
- * The leader stamps both. A response may arrive after the notice that outdates it, so the view remembers the stamps of
- * notices, by hash, and accepts nothing older. Its tables have a fixed size; an evicted entry is requested again. Any
- * thread. It reads no clock.
+ * The leader gives responses and notices a sequence number, the *stamp*. A response may arrive after the notice that
+ * outdates it, so the view remembers the stamps of notices, by hash, and accepts nothing older. Its tables have a fixed
+ * size; an evicted entry is requested again. Any thread may call it. It reads no clock.
  */
 #pragma once
 
@@ -20,15 +20,18 @@ struct client_view;
 struct client_view *client_view_new(void); /* NULL: no memory */
 struct client_view *client_view_free(struct client_view *v);
 
-/* After missed notices or a new leader: forgets everything, and serves nothing before the next renewal. */
+/* Forgets everything, and serves nothing until the session's next renewal. Call it after missed notices or a change
+ * of leader. */
 void client_view_reset(struct client_view *v, uint64_t now_ns);
 void client_view_renewed(struct client_view *v, uint64_t until_ns);
 void client_view_notice(struct client_view *v, const struct rec_notice *n, uint64_t now_ns);
 
-/* We have changed this name in the directory without the leader; name empty: the directory itself. */
+/* Drops a directory's attributes and one of its names, which we have changed without the leader. `name` is empty if
+ * only the directory has changed. */
 void client_view_forget(struct client_view *v, uint64_t directory, struct text name);
 
-/* The stamp and times of the response that a fact comes from. */
+/* The response that a cached item comes from: the leader's sequence number, when it was requested, and the current
+ * time. */
 struct view_source {
     uint64_t stamp, requested_ns, now_ns;
 };
@@ -47,6 +50,6 @@ void client_view_written(struct client_view *v, uint64_t inode);
 
 /* Serves a LOOKUP or a GETATTR: result, attr and lease_ms. The caller has checked permissions. False: submit it. */
 bool client_view_serve(struct client_view *v, struct curvine_request *q, uint64_t now_ns);
-/* Returns the attributes as the master has them, even of an inode that we write. */
+/* Returns the cached attributes as the master has them, even if we have uncommitted writes to the inode. */
 bool client_view_attr(struct client_view *v, uint64_t inode, uint64_t now_ns, struct curvine_attr *ret,
                       uint32_t *ret_lease_ms);

@@ -13,7 +13,7 @@
 #include "client/rpc/client_query.h"
 
 #define DEFAULT_MEMORY  (128ull << 20)
-#define TICK_INODES     10000u      /* the pause between ticks gets longer with each this many open inodes */
+#define TICK_INODES     10000u      /* every this many open inodes lengthen the pause between ticks by CLIENT_TICK_MS */
 #define TICK_PAUSES_MAX UINT64_C(6) /* the longest pause, in units of CLIENT_TICK_MS; leases must be renewed in time */
 
 /* Fails the operation. Its calls in flight are cancelled, and it ends when the last of them has. */
@@ -49,7 +49,8 @@ void client_io_cancel(struct client_io *io)
         io_give_up(io, -CV_CANCELLED);
 }
 
-/* The file's lock has ended with the session, or may have: somebody else may be writing under it. */
+/* Returns whether the request writes or syncs a file whose lock has ended with the session, or may have. Another
+ * host may hold that lock now. */
 static bool writes_without_lock(const struct curvine_request *q)
 {
     const struct curvine_file *f = q->file;
@@ -57,8 +58,8 @@ static bool writes_without_lock(const struct curvine_request *q)
            (f->lock_lost || clock_ns() > client_locks_until_ns(f->cv));
 }
 
-/* The master has required O_APPEND at the open of an append-only file, but fcntl(2), mmap(2) and fallocate(2) get
- * around that. */
+/* Returns whether the request may change existing bytes, which an append-only file forbids. The master has required
+ * O_APPEND at the open, but fcntl(2), mmap(2) and fallocate(2) get around that. */
 static bool overwrites(const struct curvine_request *q)
 {
     return (q->op == CURVINE_WRITE && q->flags == CURVINE_WRITE_AT_OFFSET) ||
@@ -70,7 +71,7 @@ static bool uses_content(const struct curvine_request *q)
     return q->op == CURVINE_READ || q->op == CURVINE_WRITE || q->op == CURVINE_ALLOCATE || q->op == CURVINE_SEEK;
 }
 
-/* Runs a READ or SEEK, which must include the gathered writes. */
+/* Runs a READ or SEEK. If it may reach buffered writes, it first waits until the workers have them. */
 static void read_or_seek(struct client_io *io)
 {
     const struct curvine_request *q = io->request;
@@ -108,7 +109,8 @@ static void on_io(struct loop_job *job)
     if (f->is_light && ends_light(io))
         return client_io_end(io);
     io->inode = f->inode;
-    if (io->request->op == CURVINE_RELEASE && f->ahead_posted) { /* the read-ahead job is behind us in the queue */
+    /* Requeue, so that the file's read-ahead job runs first. */
+    if (io->request->op == CURVINE_RELEASE && f->ahead_posted) {
         loop_post(io->cv->loop, job);
         return;
     }
@@ -215,7 +217,8 @@ static void missed_notices(struct curvine *cv)
         client_layout_set_missed(in, cv->notices.listener != NULL);
         client_layout_expire(in);
         client_overwrites_noticed(in);
-        in->overwrites.ours = OVERWRITE_NO; /* readers may not have waited for us */
+        /* Announce the next overwrite again, since readers may not have waited for us. */
+        in->overwrites.ours = OVERWRITE_NO;
         if (in->layout.missed)
             client_layout_want(in, 0, UINT64_MAX);
         client_write_lease_end(in);
@@ -236,7 +239,8 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
     if (n->kind == NOTICE_INODE && in) {
         in->layout.noticed_ns = now;
         client_overwrites_noticed(in);
-        /* The layout call's response may be older than the notice, and refill the kernel's pages. */
+        /* Check the version again after the layout call in flight. Its response may be older than this notice, and
+         * refill the kernel's pages. */
         if (in->layout.call && cv->notices.listener)
             client_layout_set_missed(in, true);
         client_layout_expire(in);
@@ -247,7 +251,8 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
     }
 }
 
-/* Our lease has ended, so changes no longer wait for us. Nothing that we have cached of a writable file may be read. */
+/* Invalidates what we and the kernel have cached of a writable file, once our lease has ended. Changes no longer
+ * wait for us then. */
 static void forget_unleased(struct client_inode *in, uint64_t now)
 {
     struct client_notices *s = &in->cv->notices;
@@ -260,8 +265,9 @@ static void forget_unleased(struct client_inode *in, uint64_t now)
         s->listener->changed(s->listener, &n);
 }
 
-/* May a writer need the space of this file's blocks? Without a valid layout we would not learn of that. */
-static bool may_spill(const struct client_inode *in, uint64_t now)
+/* Returns whether a writer may need the space of this file's blocks, so that we should close them. That includes an
+ * idle file of a writable attachment: without a valid layout, we would not learn of the need. */
+static bool writer_may_need_space(const struct client_inode *in, uint64_t now)
 {
     const bool idle = now >= in->layout.until_ns && !in->layout.used && !in->layout.call;
     return in->layout.flags & LAYOUT_SPILLS ||
@@ -272,7 +278,7 @@ static void tick_inode(struct client_inode *in, uint64_t now)
 {
     forget_unleased(in, now);
     client_writer_tick(in, now);
-    if (may_spill(in, now))
+    if (writer_may_need_space(in, now))
         client_blocks_let_go_of(in);
     client_reopen_tick(in, now);
     if (in->layout.missed || !list_empty(&in->layout.waiting))
@@ -284,7 +290,8 @@ static void tick_inode(struct client_inode *in, uint64_t now)
     }
 }
 
-/* A tick visits every open file. With very many of them, frequent ticks would leave the loop no time for requests. */
+/* Returns the pause between ticks. It grows with the number of open files: a tick visits them all, and must leave
+ * the loop time for requests. */
 static uint64_t tick_pause_ns(const struct client_content *c)
 {
     return min(1 + (uint64_t)c->inodes.count / TICK_INODES, TICK_PAUSES_MAX) * CLIENT_TICK_MS * NS_PER_MS;

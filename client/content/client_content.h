@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Open files: joins reading and writing.
+ * Declares the layer of open files, which creates them and dispatches their operations to the read path and the write
+ * path.
  *
  *      client_content.c   dispatch, the tick
  *      client_light_io.c  what light files do without the control loop
@@ -25,7 +26,7 @@ enum client_light_way {
     LIGHT_STARTED,  /* done() will run, on any thread of the library */
 };
 
-/* Any thread: starts a request on q->file without the control loop, if that file is light. */
+/* Starts a request on q->file without the control loop, if that file is light. Any thread. */
 enum client_light_way client_io_start_light(struct curvine *cv, struct curvine_request *q);
 void client_io_cancel(struct client_io *io);
 /* Closes the local workers' descriptors and shared memory, which they may reuse once the session has ended. */
@@ -34,31 +35,33 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n);
 int client_content_init(struct curvine *cv);
 void client_content_fini(struct curvine *cv);
 
-/* ---- client_light_io.c: any thread. The io has not begun, and its file was light a moment ago. ---- */
+/* ---- client_light_io.c: any thread. Call these for an io that has not begun, on a file just seen to be light ---- */
 
 bool client_light_serve(struct client_io *io); /* true: the request has its result */
-bool client_light_read(struct client_io *io);  /* true: it ends on another thread, or its job is posted to the loop */
+/* True: the read was started, and ends on another thread or on the loop. */
+bool client_light_read(struct client_io *io);
 
 /* ---- client_light.c ---- */
 
 /* Returns whether an object can be opened as a light file. Any thread. */
 bool client_light_suits(const struct curvine_attr *attr, const struct rec_layout *l);
-uint64_t client_light_stamp(const struct curvine *cv,
-                            uint64_t inode); /* take the stamp before checking that the object is current */
+/* Returns a counter of changes; read it before checking that the object is current. */
+uint64_t client_light_stamp(const struct curvine *cv, uint64_t inode);
 /* Opens a light file. Takes *unsent_open if it succeeds. NULL: the object does not suit, something has changed since
- * the stamp, or the inode has a client_inode. */
+ * client_light_stamp() returned `stamp`, or the inode has a client_inode. */
 struct curvine_file *client_light_open(struct curvine *cv, const struct client_object *o, uint64_t stamp,
                                        struct buf *unsent_open);
 bool client_light_close(struct curvine_file *f);       /* also frees f. False: f has become an ordinary open file */
 bool client_light_holds(const struct curvine_file *f); /* f is light, and its object is still current */
 struct client_bytes *
 client_light_content(const struct curvine_file *f); /* returns a reference; NULL: f has no current content */
-/* Allocates content within the handle's memory limit. NULL: that is used up. client_light_keep() takes it over. */
+/* Allocates memory for a light file's content, within the handle's limit. NULL: the limit is reached. Pass it to
+ * client_light_keep() or free it. */
 struct client_bytes *client_light_content_new(struct curvine *cv, uint32_t n);
 void client_light_content_free(struct curvine *cv, struct client_bytes *b); /* NULL is fine */
 void client_light_keep(struct curvine_file *f, struct client_bytes *content);
 
-/* On the loop. Call the two "changed" functions after the catalog or the lease has been updated. */
+/* The functions below run on the loop. Call the two "changed" functions after updating the catalog or the lease. */
 /* Makes a light file an ordinary one; f may be either. Errors: -ENOMEM. */
 int client_light_promote(struct curvine_file *f);
 void client_lights_changed(struct curvine *cv, uint64_t inode);
@@ -74,15 +77,15 @@ void client_lights_fini(struct curvine *cv);
 /* Creates an ordinary open file without a handle. Takes *unsent_open if it succeeds. NULL: no memory, or a bad
  * layout. */
 struct curvine_file *client_file_of_object(struct curvine *cv, const struct client_object *o, struct buf *unsent_open);
-/* Set up light files. describe: sets the fields that are known at the open, on any thread. adopt: sets the rest when
- * the file becomes an ordinary one. */
+/* Initialize a file that is opened without the leader. describe() sets the fields that are known at the open, on any
+ * thread. adopt() sets the rest when a light file becomes an ordinary one. */
 void client_file_describe(struct curvine_file *f, struct curvine *cv, const struct client_object *o);
 void client_file_adopt(struct client_inode *in, struct curvine_file *f, const struct client_object *o);
 
 /* Makes the open file for the response of an OPEN or CREATE. Errors: -ENOMEM, -CV_BAD_MESSAGE. */
 int client_file_new(struct curvine *cv, struct curvine_request *q, const struct rec_layout *layout, uint64_t sent_ns);
 struct curvine_file *client_file_restore(struct curvine *cv, const struct resume_file *row); /* NULL: no memory */
-/* On the loop: applies a decoded response to the open files, and corrects its attributes by our writes. */
+/* Applies a decoded response to the open files, and corrects its attributes for our uncommitted writes. On the loop. */
 int client_on_response(struct client_call *call, const void *body, uint32_t n);
 
 /* Closes the handle in the response of an OPEN or CREATE that nobody waits for any more. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Creates open files from the responses to OPEN and CREATE, from cached objects, and from a predecessor's state.
- * RELEASE frees them. */
+/* Creates open files: from the responses to OPEN and CREATE, from cached objects, and from the records of a previous
+ * daemon. RELEASE frees them. */
 #include "client/content/client_content.h"
 #include "client/rpc/client_query.h"
 
@@ -16,7 +16,8 @@
 
 /* ---- files ---------------------------------------------------------------------------------------------------------- */
 
-/* Applies an open's layout. With O_TRUNC, earlier writes are gone. Otherwise it is like a response to MSG layout. */
+/* Applies the layout in an open's response. With O_TRUNC, our earlier writes are dropped. Otherwise it is treated
+ * like a response to MSG layout. */
 static int take_layout(struct client_inode *in, struct curvine_request *q, const struct rec_layout *l, uint64_t sent_ns)
 {
     bool first = list_empty(&in->open_files) && !in->layout.version;
@@ -124,8 +125,8 @@ struct curvine_file *client_file_of_object(struct curvine *cv, const struct clie
     return f;
 }
 
-/* Attaches a file that was opened without the leader to its inode. A ticket's layout may be older than that of another
- * open file. */
+/* Attaches a file that was opened without the leader to its inode. A ticket's layout is applied only if no other
+ * file is open, since that file's layout may be newer. */
 void client_file_adopt(struct client_inode *in, struct curvine_file *f, const struct client_object *o)
 {
     struct curvine_request q;
@@ -258,6 +259,6 @@ uint64_t curvine_file_size(const struct curvine_file *file)
 {
     if (file->is_light)
         return file->light->object.attr.size;
-    return max(client_size(file->inode),
-               file->state.checked ? file->state.size : 0); /* a truncation is an error, not EOF */
+    /* Never below the size at the open, so a truncation gives an error and not EOF. */
+    return max(client_size(file->inode), file->state.checked ? file->state.size : 0);
 }

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The table of light files (core/client_inode.h), and their *promotion*, which turns them into ordinary open files. An
- * inode has light files or a client_inode, never both: no light file is added beside a client_inode, and a new
- * client_inode adopts all that exist. So client_inode_get() promotes a file.
+ * Keeps the table of light files (core/client_inode.h), and their *promotion*, which turns them into ordinary open
+ * files. An inode has light files or a client_inode, never both: no light file is added beside a client_inode, and a
+ * new client_inode adopts all that exist. So client_inode_get() promotes a file.
  *
- * An opener reads its shard's stamp before it looks at the catalog. The loop changes the catalog first, and the stamp
- * after that. So either the opener sees the change, or the loop finds its file.
+ * An opener reads its shard's change counter (`stamp`) before it looks at the catalog. The loop changes the catalog
+ * first, and the counter after that. So either the opener sees the change, or the loop finds its file.
  *
- * The control loop publishes the links for light reads every 100 ms. Cancellations and notices take a lock that data
- * loops hold while they end a request, so they never meet one that is half ended.
+ * The control loop publishes the worker connections for light reads every 100 ms. Cancellations and notices take a lock
+ * that data loops hold while they end a request, so they never meet one that is half ended.
  *
  * The control loop promotes a file if it stays open for a second, is locked, or changes. It also does so if a read
  * fails, or if the client loses the leader. So only ordinary files need code for retries.
@@ -63,8 +63,8 @@ void client_light_content_free(struct curvine *cv, struct client_bytes *b)
     client_bytes_unref(b);
 }
 
-/* Returns whether the file's lease lasts. A change of a writable file waits for our recall only during the lease. The
- * recall makes the file an ordinary one. */
+/* Returns whether a light file's lease lasts; a read-only file needs none. Only during the lease does a change wait
+ * for the leader to recall the file from us, which makes it an ordinary one. */
 static bool is_leased(const struct client_light *l, uint64_t now_ns)
 {
     return l->object.layout.flags & LAYOUT_READ_ONLY || now_ns < l->file.cv->notices.until_ns;
@@ -270,7 +270,7 @@ bool client_lights_tick(struct curvine *cv, uint64_t now_ns)
     const bool has_expired = cv->notices.offered && now_ns >= cv->notices.until_ns;
     const uint64_t before_ns = has_expired ? now_ns : now_ns - min(now_ns, CATALOG_REGISTER_MS * NS_PER_MS);
     bool some = false;
-    if (has_expired) /* reads that still saw the lease must end first */
+    if (has_expired) /* wait for reads that saw the lease as valid */
         client_lights_await_endings(cv);
     all->is_watched = false;
     for (struct shard *s = all->shards; s < all->shards + SHARDS; s++)

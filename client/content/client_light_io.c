@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The operations that a light file serves without the control loop: READ, RELEASE, and some advice. Any thread. */
+/* Serves READ, RELEASE and some advice on a light file, without the control loop. Any thread. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -76,8 +76,8 @@ bool client_light_serve(struct client_io *io)
 
 /* ---- reads from a worker ---- */
 
-/* Ends a read from a worker. Only the error of a replaced object is final. Other errors go to the general path, which
- * can try other workers, a newer layout and pauses. */
+/* Ends a light file's read from a worker. Only the error of a replaced object is final. After other errors the
+ * control loop takes over, since it can try other workers, a newer layout and pauses. */
 static void end_read(struct light_read *r, int result)
 {
     struct client_io *io = r->io;
@@ -118,7 +118,8 @@ static struct rec_block block_of(const struct client_object *o)
                               .attachment = o->layout.attachment};
 }
 
-/* The first read fetches the whole object, or only its own bytes if memory is lacking. */
+/* Starts a light file's read from a worker. A CLIENT_READ_FIRST fetches the whole object, unless memory is lacking.
+ * Other reads fetch only their own bytes. */
 bool client_light_read(struct client_io *io)
 {
     struct curvine_request *q = io->request;

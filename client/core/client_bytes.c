@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Buffers of content. Those of the two usual sizes are kept for a second, since new memory costs a page fault for each page. A new
- * buffer takes the place of spare ones of the other size, so all together never exceed what was in use at once.
+ * Allocates reference-counted buffers for file content. Freed buffers of the two usual sizes are kept for a second,
+ * since new memory costs a page fault for each page. A new buffer frees spare ones of the other size, so all together
+ * never exceed the peak that was in use.
  */
 #include <stdlib.h>
 #include <string.h>

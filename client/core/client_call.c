@@ -6,8 +6,9 @@
  *                                                ^            |
  *                                                +-- waiting, or pausing: not the leader, connection lost, busy
  *
- * A change holds a slot from its first sending to its end. When it is sent again, it carries the same (session, slot,
- * sequence), so the master executes it once and responds alike both times. Reads need no slot and are simply repeated.
+ * A change occupies one of the session's slots from its first sending to its end. When it is sent again, it carries the
+ * same (session, slot, sequence), so the master executes it once and responds alike both times. Reads need no slot and
+ * are simply repeated.
  *
  * A request that the master has refused for an ended session is resent under the next one, unless it is bound to its
  * session.
@@ -25,14 +26,15 @@
 #define NO_SLOT     UINT32_MAX
 #define BUSY_MIN_MS 2
 #define BUSY_MAX_MS 200
-#define YIELD_TRIES 25 /* about 4 s: longer than the lease of a silent writer */
+#define YIELD_TRIES 25 /* retries of an open while writers give way: about 4 s, longer than a silent writer's lease */
 
 static void start(struct client_call *call);
 static void on_master_call(struct curvine_request *q);
 
 /* ---- slots ------------------------------------------------------------------------------------------------------------ */
 
-/* A change may wait for an upload that waits for our writes. So only their grants and commits may use the last of several slots. */
+/* Reserves the last of several slots for grants and commits. Other changes may wait for an upload that waits for our
+ * writes, so they must not take all slots. */
 static bool may_use_slot(const struct client_call *call, uint32_t slot)
 {
     return slot == 0 || slot + 1 != call->cv->slot_count || call->lead.type == MSG_write_grant ||
@@ -71,7 +73,7 @@ static void slot_release(struct client_call *call)
     assert(slot < cv->slot_count && call->sequence == cv->slots[slot].sequence);
     cv->slots[slot].next_free = cv->free_slot;
     cv->free_slot = slot;
-    /* A waiter may end or pause without taking the slot. */
+    /* Hand the slot to waiting calls until one takes it: a waiter may end or pause instead. */
     while (cv->state == CLIENT_OPEN && cv->free_slot == slot && (call = first_waiter(cv, slot))) {
         list_remove(&call->lead.link);
         start(call);
@@ -80,7 +82,8 @@ static void slot_release(struct client_call *call)
 
 /* ---- ending calls ---- */
 
-/* Records the result for a successor, before the reuse of the slot makes the leader forget the change. */
+/* Records the call's result for the daemon that takes over after a crash. This must precede the slot's reuse, which
+ * makes the leader forget the result. */
 static void note_ended(const struct client_call *call)
 {
     const struct curvine_request *q = call->request;
@@ -206,7 +209,8 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
     case -CV_TOO_MUCH_UNSAVED:
         if (!call->opens)
             return client_call_on_response(call, result, f);
-        lead->deadline_ns = clock_ns() + cv->options.timeout_ms * NS_PER_MS; /* uploads make progress */
+        /* Uploads are progressing, so the open gets a new deadline. */
+        lead->deadline_ns = clock_ns() + cv->options.timeout_ms * NS_PER_MS;
         pause_call(call);
         return;
     case -CV_STORE_WORKS:
@@ -242,8 +246,8 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
 
 /* ---- sending ---------------------------------------------------------------------------------------------------------------- */
 
-/* These messages describe handles and uncommitted writes as they were in one session. They fail with that session, and
- * their senders compose them anew. */
+/* Returns whether the call fails with its session, and is not resent under the next. These messages describe handles
+ * and uncommitted writes as they were in one session, so their senders compose them anew. */
 static bool is_bound_to_session(const struct client_call *call)
 {
     const uint16_t type = call->lead.type;
@@ -272,15 +276,17 @@ static void start(struct client_call *call)
         return client_call_finish(call, -CV_SESSION_ENDED);
     if (!call->sent && truncates_without_lock(call->request))
         return client_call_finish(call, -CV_LOCK_LOST);
-    /* After a lost provisional change, a rename might replace a good file with an incomplete copy. */
+    /* Refuse renames after a provisional change was lost: they might replace a good file with an incomplete copy. */
     if ((call->lead.type == MSG_rename || call->lead.type == MSG_publish) &&
         cv->provisional.use == PROVISIONAL_COPIES && cv->provisional.lost)
         return client_call_finish(call, -CV_REPLAY_FAILED);
-    /* Only a session that has an unnamed file open may link it, and a new leader learns that from us. */
+    /* Delay the link until a new leader knows our handle of the file. Only a session that has an unnamed file open
+     * may link it. */
     if ((call->request->op == CURVINE_LINK || call->request->op == CURVINE_PUBLISH) &&
         cv->session_ops->is_reopening(cv, call->request->inode2))
         return pause_call(call);
-    /* A new leader recognises a commit of ours that got no response by its mtime (handle_returns). */
+    /* Delay a new mtime until the file is reopened. A new leader uses the mtime to recognise a commit of ours that
+     * got no response (handle_returns). */
     if (call->request->op == CURVINE_SETATTR && call->request->valid & CURVINE_SET_MTIME &&
         cv->session_ops->is_reopening(cv, call->request->inode))
         return pause_call(call);
@@ -394,7 +400,7 @@ void client_master_call(struct curvine *cv, struct client_master_call *m, uint16
     m->q.done = on_master_call;
     int r = wire_encode(desc, record, &body);
     client_submit_encoded(cv, &m->q, &m->op, &body, &m->response, plain, r);
-    if (is_bound_to_session(call_of(&m->q))) /* the call starts in a later job of this loop */
+    if (is_bound_to_session(call_of(&m->q))) /* in time, since the call only starts in a later job of this loop */
         call_of(&m->q)->session = cv->session;
 }
 

@@ -22,7 +22,8 @@ static inline _Atomic uintptr_t *client_request_state(struct curvine_request *q)
     return (_Atomic uintptr_t *)(void *)&q->reserved[CLIENT_RESERVED / sizeof(uint64_t)];
 }
 
-/* True while the request's done() is a further step of the library, not the program's: client_save.c. */
+/* Points at a flag that is true while the request's done() is the library's wait for the bucket (client_save.c), and
+ * not the program's callback. */
 static inline bool *client_request_goes_on(struct curvine_request *q)
 {
     return (bool *)&q->reserved[CLIENT_RESERVED / sizeof(uint64_t) + 1];

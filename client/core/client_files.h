@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state that reading and writing share: the table of open inodes, and one operation on content.
- * Here and in the folders above, everything belongs to the handle's loop, unless it says "any thread".
+ * Declares the state that the read path and the write path share: the table of open inodes, and one operation on a
+ * file's content. Here and in the folders above, only the library handle's control loop may use a thing, unless its
+ * comment says "any thread".
  */
 #pragma once
 
@@ -17,8 +18,9 @@
 #include "wire/replica.h"
 #include "wire/worker_map.h"
 
-#define CLIENT_OWNERS_MAX      8            /* workers tried for one block */
-#define CLIENT_CHUNK_BYTES     (256u << 10) /* a chunk in the cache of remote content; large ones have CLIENT_IO_MAX */
+#define CLIENT_OWNERS_MAX 8 /* workers tried for one block */
+/* Bytes of a chunk in the cache of remote content; a large chunk has CLIENT_IO_MAX. */
+#define CLIENT_CHUNK_BYTES     (256u << 10)
 #define CLIENT_FILL_BYTES      (1u << 20)   /* the bytes that one bit of client_block.readable covers */
 #define CLIENT_IO_MAX          (1u << 20)   /* the most bytes of one block_read or block_write */
 #define CLIENT_LARGE_WRITE     (256u << 10) /* a write of this size waits for memory that is shared with the worker */
@@ -42,7 +44,7 @@ struct client_bytes *client_bytes_allocate(uint32_t n); /* undefined content; NU
 struct client_bytes *client_bytes_new(uint32_t n);      /* zeros; NULL: no memory */
 void client_bytes_unref(struct client_bytes *b);        /* NULL is fine */
 
-/* The regions of mappings that were touched lately: read/client_pages.c. Any thread. */
+/* Tracks which regions of mapped cache files were touched lately: read/client_pages.c. Any thread. */
 struct client_pages {
     uint32_t set_count, ways;
     struct client_page_set {
@@ -60,9 +62,10 @@ struct client_routes {
     pthread_rwlock_t lock; /* guards all fields but the last two */
     uint64_t until_ns;
     struct client_worker_map *map;
-    struct client_link **links; /* `width` for each entry of the map; NULL: only the general path may use that worker */
+    /* `width` links for each worker of the map; NULL: only the control loop may read from that worker. */
+    struct client_link **links;
     uint32_t width;
-    struct client_worker *home; /* the worker that keeps host copies; NULL: none does */
+    struct client_worker *home; /* the worker that keeps this host's copies of remote blocks; NULL: none */
     _Atomic uint64_t skipped_bytes;
     struct client_probes {
         _Atomic uint32_t refusals;
@@ -79,14 +82,14 @@ struct client_content {
     pthread_rwlock_t endings;
     _Atomic uint64_t memory_bytes;    /* a copy of the option memory_bytes for other threads; the value may grow */
     _Atomic uint64_t write_bytes_max; /* the limit that client_limit_memory() sets */
-    uint64_t slow_until_ns;           /* until this time, only one piece of a write is in flight: client_piece.c */
+    uint64_t slow_until_ns;           /* until this time, a write has only one message in flight: client_piece.c */
     struct client_pages pages;
     struct client_tasks {
         struct loop_group *loops; /* the data loops, which are created with the first task */
         uint32_t chosen_loops;    /* the configured number of data loops; 0: as many as the load needs */
         unsigned count;           /* tasks that have not come back yet */
         bool memory_grows;        /* memory_bytes grows with the number of loops */
-        _Atomic bool loops_help;  /* a data loop may stand in for the control loop */
+        _Atomic bool loops_help;  /* a data loop may do work of the control loop */
         struct rdma_budget rdma;
         void (*closed)(void *arg);
         void *closed_arg;
@@ -103,9 +106,10 @@ struct client_content {
     struct client_space {
         bool requesting;
         uint64_t responded_ns, bytes;
-        /* Until when space counts as ample or as tight, by the workers' recent reports. */
+        /* Until when the workers' free space counts as ample or as tight, according to their recent reports. */
         uint64_t ample_until_ns, tight_until_ns;
-        uint64_t no_uploads_until_ns;   /* until when no uploads are expected, by the master's last OUTLOOK_NONE */
+        /* No uploads are expected until this time, since the master responded OUTLOOK_NONE. */
+        uint64_t no_uploads_until_ns;
         uint64_t progress, progress_ns; /* the uploads' progress, and when we saw it change */
     } space;                            /* client_space.c */
     struct curvine *cv;
@@ -136,15 +140,17 @@ struct client_content {
     struct list chunks;                /* client_chunk.lru, least recently used first */
     uint64_t chunk_bytes, write_bytes; /* bytes in cached chunks; bytes that are written and not acknowledged */
     struct client_finalize_order finalize_order;
-    struct list write_waiters; /* client_inode.writer.waiter: their pieces wait for write_bytes to fall */
+    struct list write_waiters; /* inodes (client_inode.writer.waiter) whose data waits for write_bytes to fall */
 
     uint64_t gather_bytes; /* the memory of all buffers that gather writes */
 
-    unsigned stale_files, reopens, reassertions; /* handles that the leader lacks; calls of each kind in flight */
-    bool as_self;                                /* the master lets us act only as our own user */
+    /* Open files whose handle the leader lacks; reopen calls in flight; reassert calls in flight. */
+    unsigned stale_files, reopens, reassertions;
+    bool as_self;     /* the master lets us act only as our own user */
     bool report_done; /* once all handles are reasserted, notify the new leader that no more follow */
 
-    /* By inode: when its last notice came. That notice may have overtaken the response to an open. */
+    /* When the last notice about an inode came, in slots that inodes share. A notice may overtake the response to an
+     * open. */
     uint64_t noticed_ns[1024];
 
     struct loop_timer tick;
@@ -155,7 +161,8 @@ static inline uint64_t *client_noticed_ns(struct curvine *cv, uint64_t inode)
     return &cv->content->noticed_ns[inode % array_size(cv->content->noticed_ns)];
 }
 
-void client_rwlock_init(pthread_rwlock_t *lock); /* readers cannot starve a writer; nobody may take it twice */
+/* Readers cannot starve a writer of this lock; no thread may take it twice. */
+void client_rwlock_init(pthread_rwlock_t *lock);
 
 bool client_inode_exists(struct curvine *cv, uint64_t inode); /* any thread */
 struct client_inode *client_inode_find(struct curvine *cv, uint64_t inode);
@@ -169,7 +176,8 @@ static inline void client_inode_ref(struct client_inode *in)
 
 void client_inode_unref(struct client_inode *in);
 
-/* Holds a reference to the current inode, so the body may release any inode. The body must not break or return. */
+/* Iterates over all open inodes. The loop holds a reference to the current inode, so the body may release any inode.
+ * The body must not break or return. */
 #define client_inode_for_each(in, cv)                                                                                  \
     for (struct client_inode *in = client_inode_next(cv, NULL); in; in = client_inode_next(cv, in))
 struct client_inode *client_inode_next(struct curvine *cv, struct client_inode *held);
@@ -185,7 +193,7 @@ static inline bool client_inode_dirty(const struct client_inode *in)
     return in->pending.dirty_generation != in->pending.committed_generation;
 }
 
-/* Returns the size of a window: a quarter of memory_bytes, clamped between least and most. */
+/* Returns how many bytes a stream may have in flight: a quarter of memory_bytes, clamped between `least` and `most`. */
 static inline uint64_t client_window(const struct curvine *cv, uint64_t least, uint64_t most)
 {
     return min(max(cv->options.memory_bytes / 4, least), most);
@@ -197,10 +205,11 @@ static inline uint64_t client_write_memory(const struct curvine *cv, uint64_t wi
     return min(min(cv->options.memory_bytes / 2, (uint64_t)cv->content->write_bytes_max), window);
 }
 
-/* The size as writers see it. Any thread. */
+/* Returns the file's size, including writes that are still buffered here. Any thread. */
 static inline uint64_t client_size(const struct client_inode *in)
 {
-    /* Read gathered_end first: the size grows before gathered_end falls. */
+    /* Read gathered_end before the size. When a buffer is acknowledged, the size grows before gathered_end falls, so
+     * this order misses no bytes. */
     uint64_t gathered = in->pending.gathered_end;
     return max(gathered, (uint64_t)in->layout.size);
 }
@@ -219,38 +228,38 @@ struct client_io {
     struct curvine_request *request;
     struct client_inode *inode;
     void (*resume)(struct client_io *io); /* called when the operation's wait has ended */
-    void (*go)(struct client_io *io);     /* WRITE, ALLOCATE: called when a piece has ended */
+    void (*go)(struct client_io *io); /* WRITE, ALLOCATE: called when one of its messages to the workers has ended */
     uint64_t began_ns, deadline_ns;
     uint64_t position, end; /* the next byte to handle, and the end of the range that is read or written */
     uint64_t sequence;      /* orders writes and the operations that wait for them */
     uint64_t ordered_size;  /* WRITE: the file's size without the writes that were submitted after it */
     uint64_t read_ns;       /* READ, SEEK: when the operation had its result */
     union {
-        uint64_t reached;          /* WRITE: the highest end of its acknowledged pieces */
+        uint64_t reached;          /* WRITE: the highest end of the parts that workers have acknowledged */
         uint64_t finalized_change; /* FLUSH, FSYNC, RELEASE: the result of client_finalize_begin() */
     };
     uint64_t generation;     /* FLUSH, FSYNC, RELEASE: ends when committed_generation reaches this value */
     uint32_t outstanding;    /* parts in flight */
-    uint32_t crc, crc_bytes; /* a gathered write: the CRC of all its data, and the bytes that the CRC covers */
+    uint32_t crc, crc_bytes; /* a buffered write: the CRC of its data, and how many bytes the CRC covers */
     uint16_t attempts;
     uint8_t state;
     bool expired;
-    /* READ: the end is fixed; WRITE, ALLOCATE: the range is fixed, and truncations wait for the operation. */
+    /* The operation has fixed its range (for a READ: its end). Truncations wait for a started WRITE or ALLOCATE. */
     bool started;
-    bool grows;         /* WRITE: each of its pieces ends where the file ends, or beyond */
+    bool grows;         /* WRITE: each of its messages ends at the file's end or beyond */
     bool in_place;      /* WRITE, ALLOCATE: the operation changes bytes below the file's size */
     bool unreserved;    /* ALLOCATE: the file will not fit into the cache, so only its size changes */
     bool gathered;      /* WRITE: the data is buffered and already acknowledged, and request is NULL */
     bool whole;         /* WRITE: the data is probably the whole file */
     bool caller_copies; /* READ, WRITE: the thread that gets the result makes the large copies */
     bool doubted;       /* READ: the read has met damaged data, and has fetched the layout again */
-    bool rewound;       /* READ: position went back, behind parts that may be in flight */
+    bool rewound;       /* READ: `position` was moved back, perhaps behind parts that are in flight */
     bool exact;         /* READ: fetch only the requested bytes, since neighbours are damaged */
     bool jumped;        /* READ: the read is not sequential, so it is sent with BLOCK_RANDOM */
     bool by_message;    /* READ: this host's worker has advised reading by message */
     int error;
-    int undoing;                      /* ALLOCATE: the error because of which the allocation is undone */
-    struct client_shared_slot *slot;  /* a gathered write: the shared slot that holds its data; NULL: none */
+    int undoing;                      /* ALLOCATE: the error that makes it free its space again; 0: none */
+    struct client_shared_slot *slot;  /* a buffered write: the shared memory that holds its data; NULL: none */
     struct client_delivery *delivery; /* READ: bytes that are not in the request's buffer yet */
     /* READ: the fetch that runs on data loops before the control loop begins the read. */
     struct client_light_fetch *light_fetch;
@@ -274,10 +283,11 @@ void client_io_wake_error(struct list *where, int error); /* waiters with time l
 uint64_t client_io_extend(struct client_io *io, uint64_t from_ns);
 uint64_t client_io_extend_all(struct list *where, uint64_t from_ns);
 void client_io_finish(struct client_io *io, int result);
-/* Any thread. RELEASE waits for an operation between these two calls. client_io_end() runs the request's done(). */
+/* Mark the start and the end of an operation on an open file, so that the file's RELEASE waits for it.
+ * client_io_end() runs the request's done(). Any thread. */
 void client_io_begin(struct client_io *io);
 void client_io_end(struct client_io *io);
-bool client_worker_error(int r); /* true: retry at another worker, or later */
+bool client_worker_error(int r); /* true: the error is temporary, so retry at another worker or later */
 
 /* ---- client_bytes.c ---- */
 

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides which commit finalizes a file, and holds later changes behind it: see client_finalize.h. */
+/* Decides which commit finalizes a file, and delays the client's later changes until that commit is sent.
+ * client_finalize.h has the rules. */
 #include "client/core/client_finalize.h"
 
 #include "client/core/client_files.h"
 #include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
-#define HOLD_MS 5000 /* the longest hold of a change: the RELEASE may wait for space that a held removal would free */
+/* The longest delay of a change, since the RELEASE may wait for space that a delayed removal would free. */
+#define HOLD_MS 5000
 
 void client_finalize_change(struct curvine_file *f, bool writes)
 {
@@ -68,7 +70,8 @@ struct curvine_file *client_finalize_next(const struct client_inode *in)
     return NULL;
 }
 
-/* Times and holes may be committed after the finalization. No close follows such a commit, so it finalizes again. */
+/* A commit without f also finalizes if no open file has unfinished changes. It carries times or holes that came
+ * after the finalization, and no close follows that would finalize again. */
 uint8_t client_finalize_of_commit(const struct client_inode *in, const struct curvine_file *f)
 {
     if (f)
@@ -99,12 +102,13 @@ static void on_sent(struct loop_job *job)
     send_held_calls(o);
 }
 
-/* A submitted commit starts in a job of the loop. Our job is posted after it, so the held calls follow the commit. */
+/* Releases the delayed calls in a job of the loop. A submitted commit also starts in a job, which was posted
+ * earlier, so the calls follow the commit. */
 void client_finalize_sent(struct curvine_file *f)
 {
     struct client_finalize_order *o = &f->cv->content->finalize_order;
     if (!f->finalization.holds || f->finalization.finished < f->finalization.changes ||
-        o->posted) /* the end of the RELEASE sends the held calls */
+        o->posted) /* the delayed calls are then sent when the RELEASE ends */
         return;
     o->posted = true;
     o->job.run = on_sent;

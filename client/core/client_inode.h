@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state that all open files of one inode share. It belongs to the loop. Readers on other threads read the size,
- * extents, blocks and cached chunks. The loop changes those under the write lock, and readers hold the read lock.
- * Nobody takes another lock under it.
+ * Declares the state that all open files of one inode share: its layout, cached data and uncommitted writes. The
+ * control loop owns it. Readers on other threads read the size, extents, blocks and cached chunks. The loop changes
+ * those under the inode's write lock, and readers hold the read lock. Nobody takes another lock while holding that one.
  */
 #pragma once
 
@@ -31,17 +31,20 @@ struct client_extent {
     bool counted;    /* the next commit reports `holes` */
     bool unsettled;  /* the master knows that the block's replicas may differ */
     bool overwrites; /* the next grant must notify the master that the replicas will differ */
-    bool renews;     /* the next grant must bring a new epoch, since a write to the same bytes may still reach `late` */
-    bool failed;     /* a piece has failed, and the master does not know that the replicas may differ */
+    /* The next grant must bring a new epoch, since an old write of the same bytes may still reach the replica
+     * `late`. */
+    bool renews;
+    bool failed;            /* a write has failed, and the master does not know yet that the replicas may differ */
     uint32_t holes, sent;   /* unallocated bytes below `valid`; the end of the data that was sent */
     uint32_t synced_length; /* bytes beyond this length were added since the last fsync */
     uint64_t version, epoch;
     uint64_t min_epoch; /* the version of the last write that is known to have been acknowledged */
-    uint64_t unsynced,
-        syncing;      /* the version of our first write since the last fsync began; of the writes before it; 0: none */
+    /* Unsynced: the version of our first write since the last fsync began. syncing: that of the first earlier write
+     * that is not synced yet. 0: none. */
+    uint64_t unsynced, syncing;
     uint64_t session; /* the session that got the grant */
-    uint64_t avoid;   /* a replica that did not take a piece under this grant; 0: none */
-    uint64_t late;    /* a replica that has not responded to a piece under this epoch; UINT64_MAX: several; 0: none */
+    uint64_t avoid;   /* a replica that failed a write under this grant; 0: none */
+    uint64_t late; /* a replica that has left a write of this epoch without a response; UINT64_MAX: several; 0: none */
     uint64_t written; /* client_inode.dirty_generation of the last write to the block */
     uint64_t replicas[CLIENT_REPLICAS_MAX];
 };
@@ -59,7 +62,7 @@ struct client_local_call {
 struct client_copy {
     struct client_worker *worker; /* the worker that was queried; NULL: none was */
     uint64_t version;
-    uint64_t fetched; /* bytes read from other hosts since the verdict */
+    uint64_t fetched; /* bytes read from other hosts since the worker gave `verdict` */
     uint8_t verdict;  /* enum block_keep */
     bool requesting;
 };
@@ -76,13 +79,13 @@ struct client_block {
     uint32_t length, valid; /* the length of the mapping; the length of the block, as we sent it to the worker */
     _Atomic uint64_t file_end;
     struct client_trust {
-        /* The block's word in the worker's table of generations; NULL: the block has none. */
+        /* Points at the block's counter in the worker's shared table of generations; NULL: the block has none. */
         const _Atomic uint32_t *word;
-        uint32_t generation;       /* `readable` is valid while the word has this value */
-        uint32_t end;              /* the end of the bytes that the worker has */
-        bool shows_pages;          /* the kernel reports which pages of the file are in memory */
-        uint64_t watch;            /* chunks that are verified only while they stay in the page cache */
-        uint64_t gone;             /* watched chunks that have left the page cache, to be reported to the worker */
+        uint32_t generation; /* `readable` is valid while the word has this value */
+        uint32_t end;        /* the end of the bytes that the worker has */
+        bool shows_pages;    /* the kernel reports which pages of the file are in memory */
+        uint64_t watch;      /* mask of chunks whose checksum check holds only while they stay in the page cache */
+        uint64_t gone;       /* chunks of `watch` that have left the page cache, to be reported to the worker */
         _Atomic uint32_t seen[64]; /* when each chunk was last checked: client_trust.c */
     } trust;
     struct client_copy copy;
@@ -90,7 +93,7 @@ struct client_block {
     /* The block's file lacked data, so until this time workers verify the block before they respond. */
     uint64_t verify_until_ns;
 
-    /* filling and opening: one call at a time, plus calls for read-ahead */
+    /* The state of block_fill and block_open. One call runs at a time, plus calls for read-ahead. */
     uint64_t need;   /* chunks that readers wait for */
     uint64_t filled; /* chunks that we have requested the worker to fetch */
     struct list waiting;
@@ -102,7 +105,7 @@ struct client_block {
     unsigned ahead_calls;
 };
 
-/* Content of another host in memory. */
+/* A range of a block that was read from a worker by message, and is cached in memory. */
 struct client_chunk {
     struct link by_place; /* client_inode.chunk_table */
     struct list lru, of_inode;
@@ -125,16 +128,17 @@ struct client_layout {
         uint64_t reported_mtime_ns;  /* the mtime as the master knows it */
     } times;
     uint64_t version, base_version, base_bytes;
-    /* Space in the cache: as the master reported it; written since; the part of that in the commit in flight. */
+    /* The file's space in the cache: what the master last reported; what we wrote since; the part of that which the
+     * commit in flight reports. */
     uint64_t allocated_bytes, fresh_bytes, reported_bytes;
     uint64_t size_limit; /* how far the quota lets the file grow; 0: no limit */
     uint32_t attachment, lease_ms;
     _Atomic uint32_t flags; /* readers load the flags without the lock */
     uint8_t shift;
-    bool marks;       /* the master accepts stale marks */
-    bool replicated;  /* the master accepts stale marks, and some block has had several replicas */
-    unsigned marking; /* stale marks in flight */
-    bool next_known;  /* extents after known_end are not known */
+    bool marks;       /* the master lets clients mark replicas as stale */
+    bool replicated;  /* `marks` is set, and some block has had several replicas */
+    unsigned marking; /* requests in flight that mark a replica as stale */
+    bool next_known;  /* the layout is partial: the file has unknown extents from known_end on */
     uint32_t known_end;
     struct client_extent *extents; /* sorted by block */
     uint32_t extent_count, extent_capacity;
@@ -145,29 +149,30 @@ struct client_layout {
     struct client_master_call *call;
     uint64_t requested_generation;
     uint64_t noticed_ns; /* when a notice last said that the layout has changed */
-    bool missed;         /* notices were missed: the listener is notified if the file has changed */
+    bool missed;         /* notices were missed, so the listener is notified if the next layout shows a change */
     struct list waiting;
 };
 
 /* Counts of overwrites, for CURVINE_ONE_STATE readers: client_state.c. Any thread reads the atomic fields. */
 struct client_overwrites {
     _Atomic uint64_t reported; /* the highest rec_layout.overwrites */
-    _Atomic uint64_t here;     /* overwrites by this client that the master counts only afterwards */
+    _Atomic uint64_t here;     /* overwrites by this client, which are counted here before the master counts them */
     _Atomic uint64_t until_ns; /* until this time, a notice arrives before `reported` becomes outdated */
     uint64_t requested_ns;     /* `reported` was true at this time or later */
     uint64_t noticed_ns;
     enum { OVERWRITE_NO, OVERWRITE_WANTED, OVERWRITE_REQUESTED, OVERWRITE_ALLOWED } ours;
-    /* The file was finalized under a delegation, whose layouts have no count; we still announce overwrites. */
+    /* The file was finalized under a delegation. Its layout then has no count of overwrites, but we still announce
+     * them to the master. */
     bool finalized;
     bool inlined; /* we have overwritten inline content, and not committed it */
 };
 
-/* This client's uncommitted writes, as far as layouts and readers have to respect them. */
+/* This client's uncommitted writes to a file. A new layout must not undo them, and readers must see them. */
 struct client_pending {
     uint64_t dirty_generation, committed_generation;
     struct list writes;            /* client_io: WRITE, in order */
     uint64_t size_next;            /* the file's size after the pending writes */
-    _Atomic uint64_t gathered_end; /* the size with the gathered writes; 0: there are none. Any thread */
+    _Atomic uint64_t gathered_end; /* the file's size including buffered writes; 0: there are none. Any thread */
     struct client_master_call *grant_call, *commit_call;
     uint32_t grant_first, grant_count; /* the blocks of grant_call */
     bool inline_dirty;
@@ -176,28 +181,32 @@ struct client_pending {
     unsigned reopening;   /* open files whose handle is not valid now */
 };
 
-/* Callbacks from lower files to upper ones. client_content.c fills them in. */
+/* Callbacks through which the lower folders reach the upper ones, which they may not include. client_content.c fills
+ * them in. */
 struct client_inode_ops {
-    int (*init)(struct client_inode *in);             /* initializes a new inode. Errors: -ENOMEM */
-    void (*adopt)(struct client_inode *in);           /* called after the inode has entered the table */
-    void (*advance)(struct client_inode *in);         /* a write, conversion or commit has ended: resume the waiters */
-    void (*reopened)(struct client_inode *in);        /* called when the leader knows all the inode's handles again */
-    void (*marked)(struct client_inode *in);          /* no stale mark is in flight any more */
-    void (*sync)(struct client_inode *in);            /* client_sync_ahead() */
-    void (*lost)(struct client_inode *in, int error); /* client_error() */
+    int (*init)(struct client_inode *in);   /* initializes a new inode. Errors: -ENOMEM */
+    void (*adopt)(struct client_inode *in); /* called after the inode has entered the table */
+    /* Resumes waiters after a write, a move of inline content or a commit has ended. */
+    void (*advance)(struct client_inode *in);
+    void (*reopened)(struct client_inode *in); /* called when the leader knows all the inode's handles again */
+    /* Called when no request to mark a replica as stale is in flight any more. */
+    void (*marked)(struct client_inode *in);
+    void (*sync)(struct client_inode *in);            /* syncs our writes without an fsync: client_sync_ahead() */
+    void (*lost)(struct client_inode *in, int error); /* records that written data is lost: client_error() */
     void (*release)(struct client_inode *in);         /* called when the inode's last reference is gone */
 };
 
-/* Read-ahead, as far as all readers of a file share it: client_ahead.c. Atomic fields are for any thread. */
+/* The read-ahead state that all readers of a file share: client_ahead.c. Any thread may use the atomic fields. */
 struct client_ahead {
     struct coverage coverage;
-    _Atomic bool footer_first;    /* the file's end was read before any stretch of data */
-    _Atomic uint64_t extra_bytes; /* the bytes by which windows are wider, because readers have waited for the store */
+    _Atomic bool footer_first;    /* the file's end was read before its data, as with a Parquet footer */
+    _Atomic uint64_t extra_bytes; /* bytes added to read-ahead windows because readers have waited for the store */
     uint32_t misses;              /* reads that have had to wait */
     uint32_t guess_calls;         /* speculative prefetch calls in flight */
     bool guess_refused;
-    uint64_t rest_earned;            /* how many bytes of the rest of the file may be prefetched */
-    uint64_t rest_first, rest_bytes; /* the prefetched rest: from rest_first, wrapping at the end */
+    uint64_t rest_earned; /* how many bytes of the rest of the file may be prefetched */
+    /* The prefetched range of the rest of the file; it wraps around at the file's end. */
+    uint64_t rest_first, rest_bytes;
 };
 
 struct client_inode {
@@ -240,22 +249,24 @@ struct curvine_file {
     int flags;
     uint32_t attachment; /* the file's attachment, for cv cost; 0: not known */
     struct list link;    /* inode.open_files */
-    /* read-ahead: where a sequential reader began; its next byte; the window's size; the end of what was requested */
+    /* Read-ahead: where a sequential reader began; its next byte; the window's size; the end of what was requested. */
     _Atomic uint64_t began, next, window, ahead;
     _Atomic uint64_t earned;          /* bytes read since `began`, less half of the chunks that were skipped */
-    _Atomic uint64_t ahead_of_owners; /* the workers that own the blocks were requested to fetch up to this offset */
+    _Atomic uint64_t ahead_of_owners; /* the blocks' workers were told to fetch from the store up to this offset */
     _Atomic uint64_t ahead_due;       /* the reader's share of the cache is full until it has read up to this offset */
     uint64_t reader_second;           /* the second in which the file counts in client_readers; 0: none */
     struct served_runs runs;
-    /* A read-ahead job is posted. This flag lies apart from the loop's flags, which gcc reads as one word. */
+    /* A read-ahead job is posted. Other threads set this flag, so it must not adjoin the loop's flags, which gcc
+     * reads as one word. */
     _Atomic bool ahead_posted;
     _Atomic bool random; /* CURVINE_ADVISE_RANDOM has turned read-ahead off */
     _Atomic uint64_t jumps;
     _Atomic uint64_t first_bytes; /* the size of the first read after the last jump */
-    _Atomic uint64_t split_bytes; /* a first read of this size was only the start of a longer one; 0: not known */
+    /* A read of this size after a jump was only the start of a longer read; 0: not known. */
+    _Atomic uint64_t split_bytes;
     struct strides strides;
-    uint64_t strides_end, strides_bytes;      /* the end of the strides that were prefetched; their total size */
-    uint8_t small_reads;                      /* how many reads went by message: client_read.c */
+    uint64_t strides_end, strides_bytes; /* the end of the prefetched ranges of a strided reader; their total size */
+    uint8_t small_reads;                 /* how many reads went by message: client_read.c */
     bool stale, reopening, refused, recalled; /* the state of the file's handle at the leader: client_reopen.c */
     bool locked, lock_lost;                   /* a lock was taken through this file; that lock ended with the session */
     bool append_only;                         /* the inode was append-only at the open */
@@ -264,7 +275,8 @@ struct curvine_file {
     bool closes_later;        /* RELEASE does not wait until the master has closed its handle */
     uint32_t errors_reported; /* client_writer.error_count when this file last reported the error */
     uint32_t errors_closed;   /* as errors_reported, but including errors that only a close on a mount has reported */
-    int gather_error;         /* why gathered writes were lost; later writes fail, or zeros would take their place */
+    /* Why buffered writes were lost. Later writes fail with it, since they would leave zeros in the gap. */
+    int gather_error;
     struct client_original original; /* the source, if this file is a copy; else zeros */
     struct client_saves saves;
     struct client_finalization finalization;
@@ -275,8 +287,9 @@ struct curvine_file {
     _Atomic int users;            /* operations in flight, except RELEASE. RELEASE subtracts 1, and continues at -1 */
     struct loop_job *release_job; /* the job that continues the RELEASE; NULL until RELEASE has decremented `users` */
     struct loop_job ahead_job;
-    struct resume_file *_Atomic row; /* the file's record for a successor process; may be NULL */
-    bool writes_lost;                /* the predecessor died with unsaved writes. Set before any request has the file */
+    struct resume_file *_Atomic row; /* the file's record for the daemon that takes over the session; may be NULL */
+    /* The previous daemon died with unsaved writes of this file. Set before any request has the file. */
+    bool writes_lost;
 };
 
 /* The description of an unchanged object, for an open without the leader. */
@@ -302,12 +315,12 @@ struct client_light {
     struct list by_age;
     struct client_bytes *content;        /* the whole content; NULL: not fetched */
     _Atomic enum client_light_copy copy; /* whether this host's worker keeps a copy */
-    _Atomic bool had_locks, had_setattr; /* such a request was submitted, and will make the file an ordinary one */
+    _Atomic bool had_locks, had_setattr; /* a lock or SETATTR request was submitted, and will promote the file */
     char inline_data[];                  /* the inline content, to which the object's layout points */
 };
 
-/* Returns the object of a light file, or NULL: then use f->inode. A thread other than the loop still gets the object
- * after the file has become an ordinary one. */
+/* Returns the object of a light file, or NULL: then use f->inode. Threads other than the control loop still get the
+ * object after the file was promoted to an ordinary one. */
 static inline const struct client_object *client_object_of(const struct curvine_file *f)
 {
     return f->light && (f->is_light || !loop_is_here(f->cv->loop)) ? &f->light->object : NULL;

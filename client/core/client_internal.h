@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The internal state of libcurvine. The control loop owns everything that is not marked "any thread".
+ * Declares the state of a libcurvine handle: its session with the leader, and its calls in flight. The control loop
+ * owns everything that is not marked "any thread".
  *
  * Each folder includes only those below it, and has a header that lists its files:
  *
@@ -62,7 +63,8 @@ enum client_state {
     CLIENT_CLOSING, /* curvine_close() */
 };
 
-/* A slot of the session: one mutation at a time, numbered; a retry carries the same number. */
+/* A slot of the session. It carries one mutation at a time, under a sequence number. A retry has the same number, so
+ * the master executes the mutation once. */
 struct client_slot {
     uint64_t sequence; /* the sequence number of the slot's newest mutation */
     uint32_t next_free;
@@ -84,10 +86,10 @@ struct client_call {
     bool sent;         /* the call was sent at least once, with an unknown outcome */
     bool plain;        /* the message does not begin with an op_head */
     bool opens;        /* the response holds a handle, which must be closed even if nobody waits any more */
-    bool repeats_open; /* the call repeats a predecessor's open, and counts in client_resume.opens */
+    bool repeats_open; /* the call repeats an open of the previous daemon, and counts in client_resume.opens */
     bool provisional;  /* the call requests a provisional response, and counts in client_provisional.requesting */
     bool passed;       /* no delegation can serve the call locally */
-    uint64_t after;    /* the call is sent when this change of the delegations' log is committed */
+    uint64_t after;    /* the call waits until the change with this number in the delegations' log is committed */
     uint32_t retries : 24, yields : 8;
     uint32_t uid, gid;       /* the caller's ids */
     uint64_t groups;         /* a hash of the caller's supplementary groups */
@@ -96,7 +98,7 @@ struct client_call {
     struct buf *response;    /* client_query: where the response's body goes */
     int (*on_response)(struct client_call *call, int result, const struct rpc_frame *f); /* decodes the response */
     void (*ending)(struct client_call *call); /* runs before done; may be NULL */
-    struct resume_change *record;             /* the call's progress, for a successor; may be NULL */
+    struct resume_change *record; /* the call's progress, for the daemon that takes over the session; may be NULL */
 };
 /* The bytes of curvine_request.reserved that a call may use. Two words follow for client_cancel.h. The rest is kept for
  * future fields: see curvine.h. */
@@ -109,7 +111,7 @@ static inline uint64_t client_groups_hash(const struct rec_op_head *head)
     return head->groups.n ? hash_bytes(0, head->groups.p, head->groups.n) : 0;
 }
 
-/* The head of this caller's requests. It points into groups. */
+/* Returns the common head of this caller's requests to the master. The head points into `groups`. */
 static inline struct rec_op_head client_head_of(const struct curvine_caller *c, uint8_t groups[4 * CLIENT_GROUPS_MAX])
 {
     const uint32_t n = min(c->group_count, CLIENT_GROUPS_MAX);
@@ -125,7 +127,7 @@ static inline struct client_call *call_of(struct curvine_request *q)
 
 /* Callbacks from calls to the session. They run on the loop. */
 struct client_session_ops {
-    void (*want)(struct curvine *cv); /* a call waits to be sent */
+    void (*want)(struct curvine *cv); /* called when a call needs an open session */
     void (*lost_leader)(struct curvine *cv, int error);
     void (*lost_session)(struct curvine *cv); /* called when the master has ended the session */
     /* Returns whether the leader lacks the inode's open files. */
@@ -146,36 +148,37 @@ struct client_delegation_ops {
 
 /* Notices that are not acknowledged yet. */
 struct client_unacked_notices {
-    uint64_t stamp;               /* the stamp of the last notice; 0: there are none */
-    uint64_t since_ns;            /* when the first of the notices came */
-    uint64_t work[LISTEN_QUEUES]; /* the work that the listener has to finish first */
-    uint64_t names_expire_ns;     /* from this time on, the listener's work on names is needless */
+    uint64_t stamp;    /* the sequence number of the last notice; 0: there are none */
+    uint64_t since_ns; /* when the first of the notices came */
+    /* For each queue of the listener, the invalidation that must finish before we acknowledge. */
+    uint64_t work[LISTEN_QUEUES];
+    uint64_t names_expire_ns; /* by this time the kernel's names expire anyway, so their invalidation is not awaited */
 };
 
-/* client_notices.c */
 /* How our key maps callers: enum auth_squash, and the user to whom it squashes them. Any thread. */
 struct client_key_user {
     _Atomic uint32_t squash, uid, gid;
 };
 
 struct client_notices {
-    bool offered;                /* the leader sends notices */
-    bool catalogs;               /* the leader serves catalog pages */
-    bool missed;                 /* we had another holder id before, so notices were missed */
-    uint64_t holder;             /* our id as a holder of leases; 0: we receive no notices now */
-    _Atomic uint64_t until_ns;   /* changes wait for our acknowledgement until this time. Any thread */
-    uint64_t leased_until_ns;    /* as until_ns, but kept when the connection is lost */
-    uint64_t untracked_until_ns; /* until this time, the kernel may have names that no notice reaches */
+    bool offered;              /* the leader sends notices */
+    bool catalogs;             /* the leader serves catalog pages */
+    bool missed;               /* we had another `holder` id before, so we have missed notices */
+    uint64_t holder;           /* our id as a holder of leases; 0: we receive no notices now */
+    _Atomic uint64_t until_ns; /* until this time, the leader makes changes wait for our acknowledgement. Any thread */
+    uint64_t leased_until_ns;  /* as until_ns, but kept when the connection is lost */
+    /* Until this time, the kernel may cache names for which the leader sends us no notices. */
+    uint64_t untracked_until_ns;
     struct client_listener *listener;
     uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
     uint32_t recalled;    /* open files that need a handle before we acknowledge */
-    uint64_t checks_work; /* the listener's work for checked files that had changed */
+    uint64_t checks_work; /* the listener's invalidation for those checked files that had changed */
     struct client_unacked_notices older, newer;
     _Atomic uint64_t last_notice_ns; /* when the last notice came, or some were lost. Any thread */
     struct loop_timer timer;
 };
 
-/* client_ticket.c: the catalog's lease for the paths of one attachment (wire/catalog.h). */
+/* The lease that keeps the tickets of one attachment's paths valid: client_ticket.c, wire/catalog.h. */
 struct client_path_lease {
     uint64_t state, requested_ns;
     uint64_t leader_ns; /* the leader's clock showed no more than this at requested_ns */
@@ -190,17 +193,18 @@ struct client_resume {
     _Atomic bool takes_over; /* no leader knows of this process yet. Any thread */
     bool refused;
     uint16_t requested;
-    uint32_t opens; /* the predecessor's opens that are not repeated yet: the leader must keep their handles */
+    uint32_t opens; /* opens of the previous daemon that are not repeated yet; the leader must keep their handles */
     uint64_t shown_until_ns;
 };
 
 /* The changes that the leader has acknowledged before their commit: client_provisional.c. */
 struct client_provisional {
-    struct change_log *log,
-        *change_log; /* log NULL: no provisional changes. change_log: the same log, if the library owns it */
+    /* The log of provisional changes, NULL if none are used; the same pointer if the library owns the log. */
+    struct change_log *log, *change_log;
     enum provisional_use use;
-    uint64_t newest, done;   /* change numbers: the highest acknowledged; a majority has all up to `done` */
-    uint64_t newest_of[256]; /* by inode: the number of its newest provisional change */
+    /* The newest acknowledged change's number; a majority of masters has all changes up to `done`. */
+    uint64_t newest, done;
+    uint64_t newest_of[256];               /* by inode: the number of its newest provisional change */
     uint64_t requesting, requesting_bytes; /* calls in flight for which the log must keep space */
     bool replaying, syncing;               /* a replay or a sync is in flight */
     bool lost;                             /* a provisional change may be lost */
@@ -216,7 +220,8 @@ struct curvine {
     uint32_t pid;
     uint32_t fork_generation; /* the fork generation of the process that opened the handle */
     struct rpc_leader *leader;
-    char sockets[108]; /* directory of the masters' unix sockets, where the known incarnations are kept; or "" */
+    /* The directory of the masters' unix sockets, which also stores the cluster incarnations seen; or "". */
+    char sockets[108];
     enum client_state state;
     _Atomic int last_error; /* why no session is open; any thread */
     _Atomic int refusal;    /* a master has refused our key since we were last open; any thread */
@@ -236,9 +241,9 @@ struct curvine {
     struct client_delegation *delegation;
     struct change_log *change_log; /* the delegations' log, if the library owns it */
     _Atomic bool has_delegations;  /* the leader may count a directory as delegated to us; any thread */
-    bool has_log;                  /* the log has changes that no majority has yet */
+    bool has_log;                  /* the delegations' log has changes that no majority of masters has yet */
 
-    /* client_sync.c: acknowledged changes may not be replicated yet */
+    /* The state for masters that acknowledge changes before they are replicated: client_sync.c. */
     _Atomic bool may_cite_kernel;
     bool acks_early;
     _Atomic uint64_t losses_reported; /* losses that a directory's fsync has reported */
@@ -255,7 +260,7 @@ struct curvine {
     struct client_path_lease path_leases[16];
     /* The checksum seed of tickets (client_ticket.c); 0: only the loop can determine it. */
     _Atomic uint64_t ticket_seed;
-    uint64_t early_renewal_ns; /* when a ticket that was still valid last caused a fill */
+    uint64_t early_renewal_ns; /* when tickets were last filled to renew one that was still valid */
     struct client_view *view;  /* the name cache; NULL: the handle caches no names */
     _Atomic uint64_t name_hits, name_misses, master_requests;
 
@@ -272,9 +277,10 @@ struct curvine {
 
     sem_t opened; /* posted once, when the first session is open */
     bool opened_posted;
-    uint64_t index_seen;                   /* highest log index a response depended on */
-    uint64_t deleted_ns;                   /* when a file was last deleted or truncated through us; 0: never */
-    uint64_t refused_since_ns, refused_ns; /* the first and the latest of consecutive grants that found no worker */
+    uint64_t index_seen; /* highest log index a response depended on */
+    uint64_t deleted_ns; /* when a file was last deleted or truncated through us; 0: never */
+    /* The first and the latest time in a series of grants that found no worker. */
+    uint64_t refused_since_ns, refused_ns;
 
     struct client_content *content;       /* client_files.h */
     struct client_locks *locks;           /* lock/client_locks.h */
@@ -304,14 +310,14 @@ static inline bool client_is_inherited(const struct curvine *cv)
     return cv->fork_generation != fork_generation();
 }
 
-/* client_provisional.c, on the loop. prepare: before a call with an op_head is sent. on_response: after a success.
- * ended: after any result. */
+/* Hooks of client_provisional.c, on the loop. Call prepare() before a call with an op_head is sent, on_response()
+ * after a success, and ended() after any result. */
 void client_provisional_prepare(struct client_call *call);
 void client_provisional_on_response(struct client_call *call, const struct rpc_frame *f);
 void client_provisional_ended(struct client_call *call);
 void client_provisional_confirm(struct curvine *cv, uint64_t done);
 int client_provisional_reserve(struct client_provisional *p); /* Errors: -ENOMEM */
-/* Returns whether closing the file has to wait until a majority has a provisional change of it. */
+/* Returns whether a close of the file has to wait until a majority of masters has the file's provisional changes. */
 bool client_provisional_holds_close(const struct curvine *cv, uint64_t inode);
 
 /* Returns whether some provisional changes are not known to be committed. Any thread. */
@@ -329,9 +335,9 @@ static inline struct client_view *client_view_of(const struct curvine *cv)
 void client_call_go(struct rpc_leader_call *lead);
 void client_call_ended(struct rpc_leader_call *lead, int result, const struct rpc_frame *f);
 
-/* client_call.c, any thread: like curvine_submit(), for a message that is already encoded. The response's body is
- * appended to `response`. plain: the message does not begin with an op_head. error: if negative, the request ends with
- * it unsent. */
+/* Like curvine_submit(), for a message that is already encoded. The response's body is appended to `response`.
+ * plain: the message does not begin with an op_head. error: if negative, the request is not sent and ends with it.
+ * Any thread. */
 void client_submit_encoded(struct curvine *cv, struct curvine_request *q, const struct client_op *op, struct buf *body,
                            struct buf *response, bool plain, int error);
 

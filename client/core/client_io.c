@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How an operation on content (struct client_io) waits in lists, resumes and ends. */
+/* Suspends, resumes and ends operations on a file's content (struct client_io), and extends their deadlines. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/core/client_files.h"
@@ -38,14 +38,15 @@ void client_io_wake(struct list *where)
     }
 }
 
-/* The request that failed had the deadline of the first waiter, or a shorter one. So a temporary error fails only the
- * waiters whose own deadline has passed. The others retry. */
+/* Wakes the operations that waited for a request that has failed. That request had the first waiter's deadline, or a
+ * shorter one. So a temporary error fails only the waiters whose own deadline has passed, and the others retry. */
 void client_io_wake_error(struct list *where, int error)
 {
     uint64_t now = clock_ns();
     list_for_each (e, where) {
         struct client_io *io = list_entry(e, struct client_io, link);
-        bool later = client_worker_error(error) && error != -CV_NO_WORKER; /* the call has waited for a worker */
+        /* CV_NO_WORKER is final, since the call has already waited for a worker. */
+        bool later = client_worker_error(error) && error != -CV_NO_WORKER;
         if (!later || now >= io->deadline_ns || io->cv->state == CLIENT_CLOSING)
             io->error = error;
     }

@@ -94,7 +94,7 @@ bool client_open_cache_take(struct client_call *call)
         if (!o->idle || !same_caller || o->flags != q->flags || !is_current(call->cv, q->inode, o->version))
             continue;
         o->idle = false;
-        call->sent_ns = o->requested_ns; /* the cached layout is that old */
+        call->sent_ns = o->requested_ns; /* the cached layout dates from the original request */
         client_call_on_response(
             call, 0,
             &(struct rpc_frame){.header = {.index = o->index, .body_len = o->response_bytes}, .body = o->response});

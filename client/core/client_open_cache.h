@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A cache of read-only opens. When a mount opens a file again and again, it keeps the handle and the response for a
- * moment. The next open by the same user reuses both, as long as the view shows the file unchanged. Any notice about
- * the file ends that. On the loop.
+ * Caches read-only opens, so that reopening a file needs no request. When a mount opens a file again and again, it
+ * keeps the handle and the leader's response for a moment. The next open by the same user reuses both, as long as the
+ * name cache shows the file unchanged. Any notice about the file drops the entry. Runs on the control loop.
  */
 #pragma once
 

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests provisional responses, and keeps those changes until a majority has them. client_replay.c sends them again.
+ * Requests provisional responses, which come before the commit, and logs those changes until a majority of masters has
+ * them. client_replay.c resends them after a failover.
  *
- * The first change of a session waits for the journal, and so does the first after a failover. In `cv fs put` the commit is provisional
- * too, and the rename that names the file waits. A shell's `>` closes a copy of the descriptor first, so it waits twice. Overwriting
- * with O_TRUNC waits three times, because a late replay of the truncation or the grant would destroy another host's data.
+ * The first change of a session waits for the journal, and so does the first after a failover. In `cv fs put` the
+ * commit is provisional too, and the rename that names the file waits. A shell's `>` closes a copy of the descriptor
+ * first, so it waits twice. Overwriting with O_TRUNC waits three times, because a late replay of the truncation or the
+ * grant would destroy another host's data.
  */
 #include <fcntl.h>
 
@@ -15,7 +17,7 @@
 
 #define BODY_MAX     (8u << 10)
 #define RECORD_BYTES 192u /* the most bytes that a log record needs beside the body */
-/* After this long without changes, we query whether a majority has the remaining ones. */
+/* After this long without a new change, the client asks the leader whether a majority has the logged changes. */
 #define QUIET_NS (200 * NS_PER_MS)
 
 static bool may_be_provisional(const struct client_provisional *p, uint16_t type)

@@ -22,9 +22,9 @@
 #define HOT_REPORTED 16    /* the most inodes in one report */
 #define SPAN_MIN_MS  500   /* rates over a shorter time would be spikes */
 #define WAITS        128   /* long calls to workers that are remembered */
-#define WAIT_PARTS   8     /* a call is long if so many of them would make an operation slow */
+#define WAIT_PARTS   8     /* a call to a worker is long if this many such calls would make an operation slow */
 #define SLOW_NAME    1024u /* bytes of a path in a slow operation */
-#define CALL_TYPES   127   /* a hash table, with a slot for every message that a client sends */
+#define CALL_TYPES   127   /* slots of a hash table that has room for every message type that a client sends */
 
 struct shard {
     pthread_mutex_t lock; /* guards all fields of the shard */
@@ -138,7 +138,7 @@ static bool is_failure(int result)
     return e == EIO || e == ETIMEDOUT || e == ENOSPC || e == EHOSTUNREACH || e == ENOMEM;
 }
 
-/* Returns whether the request waits for others on purpose. Its time is then no latency, and its deadline is no
+/* Returns whether the request is a long poll. Its duration is then not counted as latency, nor its timeout as a
  * failure. */
 static bool waits_for_news(uint16_t type)
 {
@@ -156,8 +156,8 @@ static struct text name_in(uint16_t type, const struct buf *body)
     return (struct text){m.name.p, min(m.name.n, SLOW_NAME)};
 }
 
-/* Keeps a slow operation for the session's next report. A program does not check in as a mount does, and may use
- * several clusters. */
+/* Queues a slow operation for the session's next report. A mount sends these when it checks in, but a program does
+ * not check in, and may use several clusters. */
 static void keep_slow(struct curvine *cv, struct rec_history_entry e, enum hop hop, uint64_t began_ns)
 {
     struct client_report *p = cv->report;
@@ -360,7 +360,8 @@ int curvine_get_counters(struct curvine *cv, struct curvine_counters *ret, size_
     return (int)min(size, sizeof(counters));
 }
 
-/* A worker reads what it uploads. Those reads are no application's, and would raise the hit rate. */
+/* Returns whether this handle is a worker's, which reads files to upload them. Reports leave those reads out, since
+ * they would raise the hit rate. */
 static bool is_upload(const struct curvine *cv)
 {
     return strcmp(cv->program, WRITEBACK_PROGRAM) == 0;

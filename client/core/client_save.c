@@ -13,7 +13,7 @@
 #include "wire/writeback_flags.h"
 
 /* A request's wait for the bucket. It replaces the request's `done` and `user` until the end. */
-struct saving {
+struct bucket_wait {
     struct client_master_call call;
     struct curvine *cv;
     struct curvine_request *request;
@@ -29,22 +29,22 @@ static bool changes_name(const struct curvine_request *q)
            q->op == CURVINE_RENAME || q->op == CURVINE_UNLINK_SAME;
 }
 
-static void finish(struct saving *s, int result)
+static void finish(struct bucket_wait *s, int result)
 {
     struct curvine_request *q = s->request;
     *client_request_goes_on(q) = false;
     q->done = s->done;
     q->user = s->user;
-    /* A change of a name with ATTR_STORE_FIRST has happened in both the store and the cluster. The wait only lets
-     * write-back tidy up. */
+    /* With ATTR_STORE_FIRST, a change of a name has already happened in both the store and the cluster. So it
+     * succeeds even if the wait fails, which only lets write-back tidy up. */
     q->result = s->requesting && changes_name(q) && q->parent.flags & ATTR_STORE_FIRST ? 0 : result;
     free(s);
     client_request_end(q);
 }
 
-/* Maps the store's error to the caller's. The store's ENOENT or EEXIST would mislead the caller, and after ESTALE the
- * kernel repeats a change of names. */
-static int error_for(const struct saving *s, uint32_t error)
+/* Maps the store's error to the caller's. Most become CV_UFS_FAILED: the store's ENOENT or EEXIST would mislead the
+ * caller, and ESTALE would make the kernel repeat a change of names. */
+static int error_for(const struct bucket_wait *s, uint32_t error)
 {
     bool plain = error == EACCES || error == ENOSPC || error == EFBIG || error == ENAMETOOLONG ||
                  error == CV_SYNC_PAUSED || error == CV_WRITE_FAILED ||
@@ -52,8 +52,8 @@ static int error_for(const struct saving *s, uint32_t error)
     return plain ? -(int)error : -CV_UFS_FAILED;
 }
 
-/* An upload may take any time: the deadline counts from the attachment's last progress. */
-static void renew_deadline(struct saving *s)
+/* Restarts the timeout. An upload may take any time, so the deadline counts from the attachment's last progress. */
+static void renew_deadline(struct bucket_wait *s)
 {
     uint32_t timeout_ms = s->request->timeout_ms ? s->request->timeout_ms : s->cv->options.timeout_ms;
     s->deadline_ns = clock_ns() + timeout_ms * NS_PER_MS;
@@ -61,7 +61,7 @@ static void renew_deadline(struct saving *s)
 
 static void on_response(struct client_master_call *call, int result);
 
-static void request_wait(struct saving *s, uint32_t flags)
+static void request_wait(struct bucket_wait *s, uint32_t flags)
 {
     const struct curvine_request *q = s->request;
     if (!changes_name(q) && !(q->op == CURVINE_RELEASE && q->flags))
@@ -76,7 +76,7 @@ static void request_wait(struct saving *s, uint32_t flags)
 
 static void on_response(struct client_master_call *call, int result)
 {
-    struct saving *s = container_of(call, struct saving, call);
+    struct bucket_wait *s = container_of(call, struct bucket_wait, call);
     struct msg_writeback_wait_response a = {0};
     if (result == 0)
         result = msg_writeback_wait_response_decode(call->response.p, call->response.n, &a);
@@ -99,7 +99,7 @@ static void on_response(struct client_master_call *call, int result)
 
 static void on_change_done(struct curvine_request *q)
 {
-    struct saving *s = q->user;
+    struct bucket_wait *s = q->user;
     if (q->result < 0)
         return finish(s, q->result);
     renew_deadline(s);
@@ -121,10 +121,10 @@ bool client_saves_note(struct client_saves *s, const struct curvine_request *q)
 
 int client_save_after(struct curvine *cv, struct curvine_request *q, uint64_t inode)
 {
-    struct saving *s = malloc(sizeof(*s));
+    struct bucket_wait *s = malloc(sizeof(*s));
     if (!s)
         return -ENOMEM;
-    *s = (struct saving){.cv = cv, .request = q, .done = q->done, .user = q->user, .inode = inode};
+    *s = (struct bucket_wait){.cv = cv, .request = q, .done = q->done, .user = q->user, .inode = inode};
     s->handle = changes_name(q) ? 0 : q->file->handle;
     *client_request_goes_on(q) = true;
     q->done = on_change_done;
@@ -139,7 +139,7 @@ int client_save_name(struct curvine *cv, struct curvine_request *q)
 
 bool client_save_cancel(struct curvine_request *q)
 {
-    struct saving *s = q->done == on_change_done ? q->user : NULL;
+    struct bucket_wait *s = q->done == on_change_done ? q->user : NULL;
     if (s)
         s->cancelled = true;
     return s && s->requesting;

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests that end only when the bucket has their change: close and changes of names below `cv mount --rw`, and fsync with
- * `--fsync bucket`. Content is written in the cluster first and stays queued there if the bucket refuses it. On the loop.
+ * Makes requests wait until the bucket has their change. This applies to close and to changes of names below `cv mount
+ * --rw`, and to fsync with `--fsync bucket`. Content is written in the cluster first, and stays queued there if the
+ * bucket refuses it. Runs on the control loop.
  */
 #pragma once
 
 #include "client/core/client_internal.h"
 
-/* What an open file has to wait for. */
+/* Tracks which operations of an open file have to wait for the bucket. */
 struct client_saves {
     uint32_t flags; /* ATTR_CLOSE_SAVES, ATTR_FSYNC_SAVES */
     bool written;   /* the file was written since it last waited for the bucket */
@@ -22,9 +23,9 @@ bool client_saves_note(struct client_saves *s, const struct curvine_request *q);
 
 /* Makes the request wait for the bucket before its done() runs. Errors: -ENOMEM. */
 int client_save_after(struct curvine *cv, struct curvine_request *q, uint64_t inode);
-/* As client_save_after(), for a request that has its response, if it changed a name and its attachment requires the
- * wait. */
+/* Calls client_save_after() if the request has changed a name, and its attachment requires the wait. Call it when
+ * the response has come. */
 int client_save_name(struct curvine *cv, struct curvine_request *q);
 
-/* Returns whether the request was waiting for the bucket. It then ends soon. */
+/* Cancels a request's wait for the bucket. Returns whether the request was waiting; it then ends soon. */
 bool client_save_cancel(struct curvine_request *q);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Delegations, which the manual calls own directories: the mount responds in the leader's place, and logs the changes
- * that it has acknowledged (docs/reference/semantics.md). It takes the leader's own messages and gives the leader's
- * responses, so the rest of the library works as everywhere else.
+ * Lets a mount acknowledge the changes in a delegated directory tree by itself. The mount responds in the leader's
+ * place, and logs the changes that it has acknowledged (docs/reference/semantics.md). It takes the leader's own
+ * messages and gives the leader's responses, so the rest of the library works as everywhere else.
  *
  *      request -> delegation_handle_request() -- served --> log -> delegation_next_message() -> leader -> delegation_on_response()
  *                     +------- pass ------> the leader, once it has the log up to `after`
@@ -17,8 +17,8 @@
 
 struct delegations;
 
-/* Creates the state of a handle's delegations. uid, gid: of this process. view: it forgets the directories that are
- * given back; may be NULL. NULL: no memory. */
+/* Creates the state of a handle's delegations. uid, gid: of this process. view: the name cache, from which
+ * directories are dropped when they are given back; may be NULL. NULL: no memory. */
 struct delegations *delegation_new(struct change_log *log, struct client_view *view, uint32_t uid, uint32_t gid);
 struct delegations *delegation_free(struct delegations *o);
 
@@ -29,7 +29,7 @@ uint64_t delegation_reset(struct delegations *o, uint64_t session);
  * given back by delegation_on_recall() and delegation_tick(). */
 void delegation_inherit_log(struct delegations *o);
 
-/* The leader has made this directory for us. The first change in it claims it. */
+/* Notes that the leader has made this directory for us. The first change in it will request its delegation. */
 void delegation_note_mkdir(struct delegations *o, uint64_t directory);
 
 enum delegation_verdict {
@@ -52,18 +52,19 @@ enum delegation_verdict delegation_handle_request(struct delegations *o, struct 
 /* A fast path for LOOKUP and GETATTR, like client_view_serve(). DELEGATION_WAIT: the inode is delegated, but the
  * request has to be submitted. */
 enum delegation_verdict delegation_lookup(struct delegations *o, struct curvine_request *q, uint64_t now_ns);
-/* Replaces the leader's attributes of a delegated directory, which may be old. */
+/* Overwrites the leader's attributes of a delegated directory with ours, since the leader's may be old. */
 void delegation_patch(struct delegations *o, struct curvine_attr *attr);
 
 /* Handles a NOTICE_GIVE_BACK: gives the directory tree back to the leader. */
 void delegation_on_recall(struct delegations *o, uint64_t root);
-/* Gives back idle directories. Returns whether the terms are to be renewed. */
+/* Gives back idle directories. Returns whether it is time to renew the leader's terms: the lease, ids and workers
+ * that we may use. */
 bool delegation_tick(struct delegations *o, uint64_t now_ns);
 
 struct delegation_state {
     uint64_t logged, committed; /* numbers of changes */
-    uint64_t directories;       /* directories that are claimed, or being claimed */
-    uint64_t inherited;         /* the directories that a predecessor has claimed */
+    uint64_t directories;       /* directories that are delegated to us, or whose delegation is requested */
+    uint64_t inherited;         /* directories that were delegated to the previous daemon */
 };
 struct delegation_state delegation_state(const struct delegations *o);
 

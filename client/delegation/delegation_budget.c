@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Budgets of delegated directories under quotas. Each response of the leader says what is free in these quotas. We
- * acknowledge a change only if it fits into a share of that, together with all changes that the leader lacks. Otherwise
- * it waits for the log, and may then use all the headroom. A change that still does not fit goes to the leader, who
- * refuses it.
+ * Enforces quotas in delegated directories. Each response of the leader says what is free in their quotas. We
+ * acknowledge a change only if it fits into a share of that (the *budget*), together with all changes that the leader
+ * lacks. Otherwise the change waits until the log is committed, and may then use all that is free. A change that still
+ * does not fit goes to the leader, which refuses it.
  */
 #include <errno.h>
 

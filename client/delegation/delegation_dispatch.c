@@ -9,7 +9,7 @@
 #include "client/delegation/delegation_internal.h"
 #include "client/rpc/client_codec.h"
 
-#define WINDOW_SHARE 4 /* requests may fill this fraction of the log; the rest is kept for giving back */
+#define WINDOW_SHARE 4 /* requests may fill 1/WINDOW_SHARE of the log; the rest is kept for giving trees back */
 
 union message {
 #define OP(name, logs) struct msg_##name name;
@@ -20,15 +20,15 @@ union message {
     struct msg_accessed accessed;
 };
 
-/* Returns for how many ms the leader's terms remain valid, up to DELEGATION_SHOWN_MS. 0: the leader may have ended the
- * session by now. */
+/* Returns for how many ms our lease for delegations lasts, up to DELEGATION_SHOWN_MS. 0: the leader may have ended
+ * the session by now. */
 static uint32_t terms_left_ms(const struct delegations *o, uint64_t now_ns)
 {
     uint64_t until_ns = o->terms_sent.at_ns + o->terms.lease_ms * NS_PER_MS;
     return now_ns < until_ns ? (uint32_t)min((until_ns - now_ns) / NS_PER_MS, (uint64_t)DELEGATION_SHOWN_MS) : 0;
 }
 
-/* Returns the time for a change: our clock, within the range that the leader's clock can show. */
+/* Returns the timestamp for a change: our wall clock, clamped to the range in which the leader's clock can be now. */
 static uint64_t next_time(struct delegations *o, const struct delegation_request *q)
 {
     uint64_t earliest = o->terms.time_ns + (q->now_ns - o->terms_ns),
@@ -95,7 +95,8 @@ static enum delegation_verdict handle_for_inode(struct delegations *o, struct de
 
 /* ---- requests that the leader takes without a recall ---- */
 
-/* Logs the reasserted handles, since their closing has to be logged from now on. */
+/* Logs the open handles of delegated files that are being reasserted, since the leader then needs their closing in
+ * the log too. */
 static enum delegation_verdict note_handles(struct delegations *o, const struct msg_reassert *m)
 {
     rec_for_each (held_handle, h, &m->handles) {

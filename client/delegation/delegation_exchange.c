@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What delegations exchange with the leader: the log, claims, terms and recalls. */
+/* Composes the delegations' messages to the leader and applies its responses: logged changes, requests for new
+ * delegations, lease renewals and recalls. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,7 +9,7 @@
 #include "base/clock.h"
 #include "client/delegation/delegation_internal.h"
 
-#define RENEW_SHARE 3 /* the terms are renewed this many times per lease */
+#define RENEW_SHARE 3 /* the lease for delegations is renewed this many times before it ends */
 
 struct delegations *delegation_new(struct change_log *log, struct client_view *view, uint32_t uid, uint32_t gid)
 {
@@ -79,8 +80,8 @@ void delegation_note_mkdir(struct delegations *o, uint64_t directory)
 
 /* ---- giving back ---- */
 
-/* Gives back the directories that a predecessor has claimed. This process claims none before that, so all entries of
- * the log's roots are the predecessor's. */
+/* Gives back the directories that were delegated to the previous daemon. This process requests no delegation before
+ * that, so all entries of the log's roots are that daemon's. */
 static void give_back_inherited(struct delegations *o)
 {
     for (uint32_t i = 0; o->inherited && i < CHANGE_LOG_ROOTS; i++) {
@@ -103,8 +104,8 @@ static void give_back_unused(struct delegations *o, uint64_t now_ns)
     }
 }
 
-/* Gives a recalled tree back. The leader repeats its recalls, so we may ignore one that overtakes the response to its
- * claim, or that the log may already satisfy. */
+/* Gives a recalled tree back; root 0: all trees. The leader repeats its recalls. So we may ignore one that overtakes
+ * the response that grants the delegation, or that the log may already satisfy. */
 void delegation_on_recall(struct delegations *o, uint64_t root)
 {
     if (!root)

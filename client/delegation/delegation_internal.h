@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The private state of delegations. Each file calls only those below it:
+ * Declares the private state of delegations: the delegated inodes in memory, and the log of their changes. Each file
+ * calls only those below it:
  *
  *      delegation_dispatch.c  which request goes where      delegation_exchange.c  messages, claims, terms
  *      delegation_op_name.c   names                         delegation_op_file.c   attributes, handles, content
@@ -40,14 +41,14 @@ struct delegation_node {
     struct list of_tree;
     struct delegation_tree *tree;
     struct rec_attr attr;
-    struct delegation_node *parent; /* a directory's parent; NULL: this is the claimed directory */
+    struct delegation_node *parent; /* a directory's parent; NULL: this is the root of the delegated tree */
     struct delegation_name *names;
     char *data;                      /* inline content, or the target of a symlink */
     struct delegation_block *blocks; /* the file's blocks, from block 0 on, without gaps */
     uint32_t data_bytes;
     uint8_t block_count, block_shift;
     uint8_t name_bytes;               /* the length of a directory's name */
-    uint64_t open, writing, reported; /* a bit for each handle; reported: its opening is in the log */
+    uint64_t open, writing, reported; /* masks of handles: open; open for writing; their opening is in the log */
 };
 
 struct delegation_budget {
@@ -56,7 +57,7 @@ struct delegation_budget {
     uint32_t trees;                 /* trees under this quota; 0: the budget is unused */
 };
 
-/* A claimed directory with everything below it. */
+/* A delegated directory with everything below it. */
 struct delegation_tree {
     struct list by_use, nodes;
     struct delegation_node *root;
@@ -67,7 +68,7 @@ struct delegation_tree {
     uint32_t key_space;    /* as in changes_response */
     uint32_t longest_path; /* no path below the root has more bytes */
     bool has_store;
-    uint8_t replicas; /* how many workers of the terms get a new block; 0: one, and the leader takes no stale marks */
+    uint8_t replicas; /* how many of the offered workers get a new block; 0: one, and replicas cannot be marked stale */
 };
 
 struct delegations {
@@ -78,23 +79,26 @@ struct delegations {
     uint64_t logged, committed, last_give_back;
 
     struct link_table nodes;
-    struct list trees; /* the claimed trees, least recently used first */
+    struct list trees; /* the delegated trees, least recently used first */
     uint64_t tree_count, bytes, names_made;
-    uint32_t inherited, next_entry; /* entries of change_log.roots without a tree; where to look for a free one */
+    /* Entries of change_log.roots that the previous daemon left; where to look for a free entry. */
+    uint32_t inherited, next_entry;
 
-    uint64_t candidates[DELEGATION_CANDIDATES]; /* by inode: directories that may be claimed */
-    uint64_t claim, near;                       /* the fields `claim` and `near` of the next message */
+    /* Directories that we made and whose delegation we may request, by inode. */
+    uint64_t candidates[DELEGATION_CANDIDATES];
+    /* For the next message: the directory whose delegation we request; the worker that should get new blocks. */
+    uint64_t claim, near;
     struct delegation_sent {
         uint64_t at_ns, claim, near;
-    } sent, terms_sent; /* the message in flight; the one that brought the terms */
+    } sent, terms_sent; /* the message in flight; the message whose response brought `terms` */
     struct rec_delegation_terms terms;
     struct delegation_replicas replicas;
-    uint64_t terms_ns; /* when the leader's terms for delegations arrived */
+    uint64_t terms_ns; /* when `terms` arrived: the lease, ids and workers that the leader lets us use */
     uint64_t next_id, time_ns;
 
     struct delegation_budget budgets[DELEGATION_QUOTAS_MAX];
     char budget_list[DELEGATION_QUOTAS_MAX * sizeof(uint64_t)];
-    struct quota_headroom unreported; /* what the log adds to quotas, at most */
+    struct quota_headroom unreported; /* an upper bound of what the logged changes add to quotas */
 
     struct buf record, body, list, message; /* scratch buffers for encoding */
 };
@@ -109,7 +113,8 @@ struct delegation_run {
     uint32_t lease_ms;
 };
 
-/* Operations return 0, a negative code for the caller, or one of these. */
+/* A delegation's operations return 0, a negative code for the caller, or one of these: the leader has to serve the
+ * request; retry after the leader's next response. */
 enum { DELEGATION_CANNOT = 1, DELEGATION_LATER = 2 };
 
 /* The operations that delegations serve: OP(message, whether it is logged). All begin with an op_head and an inode. */
@@ -135,7 +140,7 @@ static inline struct inode_times delegation_times(const struct rec_attr *a)
 
 /* ---- delegation_budget.c ---- */
 
-/* NULL: all budgets are in use. */
+/* Finds or creates the budget of a quota. NULL: all budgets are in use. */
 struct delegation_budget *delegation_budget_get(struct delegations *o, uint64_t quota);
 struct text delegation_budgets_list(struct delegations *o);
 void delegation_budgets_take(struct delegations *o, struct text headrooms);
@@ -168,7 +173,8 @@ bool delegation_may_access(const struct delegation_run *u, const struct delegati
  * has checked that it fits. */
 void delegation_log_request(struct delegation_run *u, struct rec_change chosen);
 void delegation_log_message(struct delegations *o, uint16_t type, const void *message, uint64_t time_ns);
-void delegation_log_note(const struct delegation_run *u, uint64_t inode); /* notes the next change as the request's */
+/* Records in the request that the next logged change is its own. */
+void delegation_log_note(const struct delegation_run *u, uint64_t inode);
 
 /* Log a node's open handles, or the return of a tree to the leader. Both return false when the log is full: retry
  * later. */

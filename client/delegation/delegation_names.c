@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The treap of a directory's names: see delegation_names.h. */
+/* Finds, adds and removes the names of one delegated directory, in a treap: see delegation_names.h. */
 #include "client/delegation/delegation_names.h"
 
 struct delegation_name *delegation_names_find(struct delegation_name *root, struct text name)

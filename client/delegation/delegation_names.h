@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The names of one directory, in bytewise order: a treap (Aragon and Seidel 1989). */
+/* Keeps the names of one delegated directory in bytewise order, in a treap (Aragon and Seidel 1989). */
 #pragma once
 
 #include "base/text.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Operations on delegated inodes: attributes, open handles, and layouts. */
+/* Serves requests on the attributes, handles and content of delegated files, in the leader's place. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -131,7 +131,7 @@ int delegation_op_setattr(struct delegation_run *u, const struct msg_setattr *m)
                                   m->valid & SETATTR_SIZE ? layout_of(u) : (struct rec_layout){0});
 }
 
-/* ---- extended attributes: a delegated inode has none. But ls queries them, and cp -a sets modes as ACLs ---- */
+/* ---- extended attributes: delegated inodes have none, but ls queries them, and cp -a sets modes as ACLs ---- */
 
 #define ACCESS_ACL  TEXT("system.posix_acl_access")
 #define DEFAULT_ACL TEXT("system.posix_acl_default")
@@ -249,9 +249,9 @@ int delegation_op_write_turn(struct delegation_run *u, const struct msg_write_tu
     return DELEGATION_RESPOND(u, write_turn, .granted = m->want);
 }
 
-/* Grants only blocks that follow the last one. A second grant of a block needs a new epoch, or unsettles it. The
- * workers are those of the last terms, which are renewed three times a lease: waiting for newer ones would make the
- * writer wait for the journal. */
+/* Grants only blocks that follow the file's last one. A second grant of a block needs a new epoch, or lets its
+ * replicas differ, so the leader must give it. The workers are those that the leader offered last, which it does
+ * three times a lease. Waiting for a newer offer would make the writer wait for the journal. */
 int delegation_op_write_grant(struct delegation_run *u, const struct msg_write_grant *m)
 {
     struct delegations *o = u->o;

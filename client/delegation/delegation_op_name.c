@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Operations on names in delegated directories: looking up, listing, making, removing, renaming. */
+/* Serves requests on names in delegated directories, in the leader's place: lookup, listing, creation, removal and
+ * rename. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -51,7 +52,8 @@ static uint32_t path_bytes(const struct delegation_node *dir)
     return bytes;
 }
 
-/* Can the store surely hold this name in `dir`? Otherwise the leader decides. moved (may be NULL): the node that gets the name. */
+/* Returns whether the store can surely hold this name in `dir` as a key; otherwise the leader has to decide. It also
+ * updates longest_path. moved: the existing node that gets the name, or NULL. */
 static bool admit_key(const struct delegation_node *dir, struct text name, const struct delegation_node *moved)
 {
     struct delegation_tree *tree = dir->tree;
@@ -214,7 +216,7 @@ int delegation_op_symlink(struct delegation_run *u, const struct msg_symlink *m)
     return r ? r : DELEGATION_RESPOND(u, symlink, n->attr, u->node->attr, u->lease_ms);
 }
 
-/* A tree is given back whole, so links and moves within it are safe. */
+/* Serves a hard link within one tree. A tree is given back whole, so links and moves within it are safe. */
 int delegation_op_link(struct delegation_run *u, const struct msg_link *m)
 {
     struct delegation_node *n = u->node, *dir = delegation_node_find(u->o, m->parent);
@@ -281,7 +283,7 @@ int delegation_op_unlink(struct delegation_run *u, const struct msg_unlink *m)
     return remove_name(u, m->name, false);
 }
 
-/* The leader's versions may differ from ours until it has the log. */
+/* Leaves a conditional unlink to the leader. Until it has the log, its versions may differ from ours. */
 int delegation_op_unlink_same(struct delegation_run *u, const struct msg_unlink_same *m)
 {
     return DELEGATION_CANNOT;

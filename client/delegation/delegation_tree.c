@@ -62,7 +62,8 @@ void delegation_name_free(struct delegations *o, struct delegation_name *e)
     free(e);
 }
 
-/* Frees a node, and drops it from the name cache. That cache may still show a claimed directory as empty. */
+/* Frees a node. The root of a tree is also dropped from the name cache, which may still show that directory as
+ * empty. */
 void delegation_node_free(struct delegations *o, struct delegation_node *n)
 {
     struct client_view *view = n == n->tree->root ? o->view : NULL;
@@ -212,8 +213,8 @@ bool delegation_log_handles(struct delegations *o, struct delegation_node *n)
     return true;
 }
 
-/* Gives a tree back to the leader. It does so even for a directory that we do not know, since the response to its claim
- * may have been lost. */
+/* Gives a tree back to the leader. It does so even for a directory that we do not know, since the response that
+ * delegated it may have been lost. */
 bool delegation_return(struct delegations *o, uint64_t root)
 {
     const struct delegation_node *n = delegation_node_find(o, root);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cache of what was read ahead from other hosts. The least recently used chunks are dropped first. */
+/* Caches in memory the content that was read ahead from other hosts. The least recently used chunks are dropped
+ * first. */
 #include <stdlib.h>
 
 #include "base/bound.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The written blocks of an inode, sorted by number, and how messages to workers name a block. */
+/* Keeps an inode's written blocks (extents) sorted by number, and describes a block for messages to workers. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -58,7 +58,8 @@ bool client_extent_reads_from(const struct client_extent *e, uint64_t worker)
     return e->unsettled ? e->replicas[0] == worker : client_extent_has(e, worker);
 }
 
-/* Under one epoch the master's list only shrinks, so the order in which its responses arrive does not matter. */
+/* Removes the replicas that the master no longer names. Under one epoch the master's list only shrinks, so the order
+ * of its responses does not matter. */
 void client_extent_narrow(struct client_extent *e, const struct rec_extent *r)
 {
     uint64_t left[CLIENT_REPLICAS_MAX];
@@ -82,10 +83,10 @@ static bool has_moved(const struct client_extent *e, const struct rec_extent *r)
     return false;
 }
 
-/* Returns whether another client has been granted our block since, so that its worker has truncated it to the length
- * that the master knew. A grant without `before` does not show that. Nor does a response after our session ended, since
- * that brings new epochs too. A worker that we did not write to has only what the master knew, so a move counts as
- * well. */
+/* Returns whether another client has been granted our block since our grant. Its worker has then truncated the block
+ * to the length that the master knew. A newer epoch does not prove that in a grant without `before`, or after our
+ * session ended, which brings new epochs too. A move to a worker that we did not write to always counts, since that
+ * worker has only what the master knew. */
 bool client_extent_taken(const struct client_inode *in, const struct client_extent *e, const struct rec_extent *r,
                          bool granted)
 {
@@ -114,7 +115,8 @@ int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool 
     }
     struct client_extent *e = &in->layout.extents[i];
     bool same = there && e->version == r->version && e->epoch == r->epoch;
-    /* Acknowledged data is gone. That may be correct if the file has been truncated since our write. */
+    /* Report a loss if acknowledged data is gone. It is no loss if the file was truncated after our write was
+     * committed. */
     bool truncated = there && r->valid_length < e->committed;
     bool lost = there && (truncated ? e->written > in->pending.committed_generation : e->valid > e->committed);
     if (lost && (!in->pending.commit_call || e->valid > r->valid_length) && client_extent_taken(in, e, r, granted))

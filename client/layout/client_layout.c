@@ -5,8 +5,8 @@
  * earlier, so readers do not wait.
  *
  * A response may be older than what we know, if it was requested before a grant, commit or truncation of ours got its
- * response. "generation" counts those: a layout that was requested under another generation is ignored and requested
- * again.
+ * response. "generation" counts those three events: a layout that was requested under another generation is ignored and
+ * requested again.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -39,8 +39,8 @@ static int set_inline(struct client_inode *in, struct text data)
     return 0;
 }
 
-/* Returns whether r's later epoch comes from our grant in flight. Only that grant's response says whether our writes
- * are still valid. */
+/* Returns whether r's newer epoch may come from our own grant in flight. r is then ignored, since only that grant's
+ * response says whether our writes are still valid. */
 static bool awaits_grant_response(const struct client_inode *in, const struct rec_extent *r)
 {
     const struct client_extent *e = client_extent_find(in, r->block);
@@ -62,7 +62,8 @@ int client_layout_apply(struct client_inode *in, const struct rec_layout *l, boo
     in->layout.flags = l->flags;
     in->layout.marks = l->marks;
     in->layout.size_limit = l->size_limit;
-    /* The content moves or has moved to block 0. Until our commit, the master names only the inline content. */
+    /* Keep our extents if the inline content is moving or has moved to block 0. Until our commit, the master names
+     * only the inline content. */
     bool converted = l->inline_data.n && in->layout.extent_count &&
                      (in->pending.converting || (!in->layout.inline_data && client_inode_dirty(in)));
     uint32_t end = l->next_block ? l->next_block : UINT32_MAX;
@@ -118,7 +119,8 @@ void client_overwrites_update(struct client_inode *in, const struct rec_layout *
     struct client_overwrites *o = &in->overwrites;
     o->reported = max((uint64_t)o->reported, l->overwrites);
     o->requested_ns = max(o->requested_ns, sent_ns);
-    /* A leader sends notices only for the handles that it knows. */
+    /* The count is leased only if a change would bring us a notice. A leader sends notices only for the handles that
+     * it knows. */
     if (sent_ns > o->noticed_ns && in->cv->notices.holder && !in->pending.reopening)
         o->until_ns = sent_ns + in->cv->lease_ms * NS_PER_MS;
 }
@@ -174,7 +176,8 @@ static void on_layout(struct client_master_call *m, int result)
     in->layout.call = NULL;
     if (result < 0 && !client_worker_error(result))
         client_layout_set_missed(in, false);
-    /* Readers of a writable file keep waiting, and the tick retries: perhaps only we have lost the masters. */
+    /* No master has responded. A read-only file keeps its layout. Readers of a writable file keep waiting, and the
+     * tick retries: other hosts may still reach the masters and change it. */
     bool alone = result < 0 && client_worker_error(result) && in->cv->state != CLIENT_CLOSING;
     if (alone && in->layout.until_ns && in->layout.flags & LAYOUT_READ_ONLY)
         in->layout.until_ns = clock_ns() + ALONE_MS * NS_PER_MS;
@@ -182,7 +185,8 @@ static void on_layout(struct client_master_call *m, int result)
         client_io_wake_error(&in->layout.waiting, result);
     else if (!alone || client_layout_ready(in, 0))
         client_io_wake(&in->layout.waiting);
-    /* The waiters have already used the layout, so a busy writer cannot starve them. */
+    /* If a notice has overtaken the response, expire the layout only now. The waiters have used it by then, so a
+     * busy writer cannot starve them. */
     if (in->layout.noticed_ns >= sent_ns)
         client_layout_expire(in);
     if (result == 0 && in->layout.missed)
@@ -211,7 +215,8 @@ void client_layout_want(struct client_inode *in, uint32_t block, uint64_t deadli
 
 /* ---- attributes in responses ---- */
 
-/* Estimates st_blocks. During writing a gap may still count as data: its worker counts the holes before the commit. */
+/* Estimates st_blocks. While the file is written, a hole may count as data, since workers count holes only before a
+ * commit. */
 static uint64_t client_blocks(const struct client_inode *in)
 {
     uint64_t bytes = in->layout.allocated_bytes + in->layout.fresh_bytes;

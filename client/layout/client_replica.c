@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Marks replicas stale (docs/operating/disks.md). We leave a replica out only after the master has committed that mark:
+ * Asks the master to mark replicas as stale (docs/operating/disks.md). We stop using a replica only after the master
+ * has committed that mark. These cause one:
  *
  *      a write     that some replicas have acknowledged and others not      client_piece.c
  *      an fsync    that a worker has not confirmed                          client_flush.c

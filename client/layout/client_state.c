@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A file that was opened with CURVINE_ONE_STATE delivers bytes only if nobody has overwritten or truncated it since.
- * The master counts such changes (meta/lease/meta_overwrite.h), and lets them begin only after we have received its
- * notice, or our lease has ended. So under a lease the check after each read costs no message. Without one, the read
- * waits for a layout that was requested after it.
+ * Detects overwrites for readers that want one state of a file. A file that was opened with CURVINE_ONE_STATE delivers
+ * bytes only if nobody has overwritten or truncated it since. The master counts such changes
+ * (meta/lease/meta_overwrite.h), and lets them begin only after we have received its notice, or our lease has ended. So
+ * under a lease the check after each read costs no message. Without one, the read waits for a layout that was requested
+ * after the read.
  *
  * A writer pays one grant for the first overwrite under each write lease.
  */
@@ -31,7 +32,7 @@ int client_state_check(const struct curvine_file *f)
         return 0;
     const struct client_overwrites *o = &f->inode->overwrites;
     const uint64_t now = clock_ns();
-    /* Read the lease first: it is stored after its count. */
+    /* Read the lease before the count, since the loop stores them in the opposite order. */
     const bool leased = now < f->cv->notices.until_ns && now < o->until_ns;
     if (o->reported != f->state.reported || o->here != f->state.here)
         return -CV_FILE_CHANGED;
@@ -59,6 +60,6 @@ void client_state_finish(struct client_io *io, int result)
     if (io->expired || result == -CV_CANCELLED)
         io->error = result < 0 ? result : -CV_DEADLINE;
     else
-        io->error = 0; /* a truncation may explain the error */
+        io->error = 0; /* check even after a failed read, since a truncation may explain its error */
     confirm_unchanged(io);
 }

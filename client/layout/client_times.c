@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Modification times of files that are written here. A write sets mtime and ctime to now, but the master learns of it
- * with the next commit, up to a second later. Until then this file keeps the times, for stat and for the commit.
+ * Keeps the modification times of files that this client writes. A write sets mtime and ctime to now, but the master
+ * learns of it with the next commit, up to a second later. Until then this file keeps the times, for stat and for the
+ * commit.
  *
- * Somebody may set mtime between the write and its commit, as tar, cp -p and rsync do. A mount keeps that for the commit
- * (client_attr.c). Otherwise it goes to the master at once, and the later of the two counts:
+ * Somebody may set mtime between the write and its commit, as tar, cp -p and rsync do. A mount keeps that for the
+ * commit (client_attr.c). Otherwise it goes to the master at once, and the later of the two counts:
  *
  *      set by this session    its response replaces what the write left; the commit then repeats the time that was set
  *      set by another one     the commit says which mtime we believed the master to have. Where it has another one, it keeps

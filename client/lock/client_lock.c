@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state machine of one lock request. Requests for one file run one at a time, so the copy changes in the same order
- * as the leader's table.
+ * Runs requests for file locks, each as a state machine. Requests for one file run one at a time, so our copy of the
+ * locks changes in the same order as the leader's table.
  *
  *      BEHIND --> PUBLISHING --> UNREPORTED --> REQUESTING --> the end
  *         ^       commits our    until the round    |
@@ -21,9 +21,10 @@
 #include "client/lock/client_locks.h"
 #include "client/rpc/client_query.h"
 
-#define PATIENCE_MS 3000 /* a waiting request retries without a wake-up: its predecessor may have died */
+/* A waiting request retries after this time even without a wake-up, since the waiter before it may have died. */
+#define PATIENCE_MS 3000
 #define LATER_MS    50   /* the longest pause after LOCK_LATER */
-#define CONFIRM_MS  5000 /* the lock of a holder that is silent for this long counts as held */
+#define CONFIRM_MS  5000 /* if a lock's holder does not confirm it within this time, the lock counts as held */
 
 enum request_state { BEHIND, PUBLISHING, UNREPORTED, REQUESTING, SLEEPING };
 
@@ -39,7 +40,7 @@ struct request {
     uint32_t pause_ms;
     uint64_t timeout_ns, deadline_ns;
     struct loop_timer timer;
-    struct client_master_call call; /* call.q also serves for PUBLISHING */
+    struct client_master_call call; /* call.q also carries the commit of our writes, in state PUBLISHING */
 };
 
 /* A lock request on its way to the loop. It lives in curvine_request.reserved. */
@@ -151,9 +152,9 @@ static void sleep_for(struct request *r, uint64_t ms)
     resume_at(r, r->woken || !r->q ? 0 : clock_ns() + ms * NS_PER_MS);
 }
 
-/* Returns whether a RELEASE of a file with locks is queued for the same inode. close(2) does not wait for the kernel's
- * RELEASE, so a program's next request can overtake it. This helps where the leader is of 0.4 or before, which does not
- * query the holder. */
+/* Returns whether a RELEASE of a file with locks is queued for the same inode. close(2) does not wait for the
+ * kernel's RELEASE, so a program's next request can overtake it. This helps where the leader is of 0.4 or before,
+ * which does not ask a lock's holder about pending closes. */
 static bool close_follows(const struct request *r)
 {
     list_for_each (e, &r->line) {
@@ -198,7 +199,8 @@ static void on_response(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_lock_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
-    if (r->message.round != k->round) /* a newer report of all our locks has undone whatever the request did */
+    /* Resend, since a newer report of all our locks has undone whatever the request did. */
+    if (r->message.round != k->round)
         return send_request(r);
     if (result == 0 && a.outcome != LOCK_UNREPORTED)
         return apply_outcome(r, &a);
@@ -313,8 +315,8 @@ static void on_published(struct curvine_request *q)
     send_request(r);
 }
 
-/* Commits our writes: before a release, so that the next holder sees them, and before a new lock, so that the size can
- * follow the master's. */
+/* Commits our writes, and then sends the request. Before an unlock, that lets the next holder see them. Before a
+ * lock, it lets us adopt the master's file size. */
 static void commit_before_request(struct request *r)
 {
     struct client_inode *in = r->q && r->message.action != LOCK_TEST && compose(r) ? r->q->file->inode : NULL;
@@ -388,7 +390,7 @@ static void on_submitted(struct loop_job *job)
     if (client_light_promote(q->file) < 0)
         return respond(q, -ENOMEM);
     q->file->inode->had_locks = true;
-    (void)client_finalize_begin(q); /* later changes wait for this close from now on */
+    (void)client_finalize_begin(q); /* from now on, the mount's later changes wait for this close */
     struct request *r = calloc(1, sizeof(*r));
     int result = r ? message_of(q, &r->message) : -ENOMEM;
     if (result < 0) {
@@ -435,7 +437,7 @@ bool client_lock_submit(struct curvine *cv, struct curvine_request *q)
     return true;
 }
 
-/* A release is never cancelled, since nobody would release the lock later. */
+/* Cancels a lock request. An unlock is never cancelled, since nobody would release the lock later. */
 bool client_lock_cancel(struct curvine *cv, struct curvine_request *q)
 {
     list_for_each (e, &cv->locks->requests) {

@@ -20,7 +20,8 @@ static void begin(struct client_locks *k)
     loop_timer_start(k->cv->loop, &k->confirm.timer, 0);
 }
 
-/* After an error, the leader repeats its query with the next response to locks_wait. */
+/* Ends a confirmation. After an error we do not retry, since the leader repeats its query in its next response to
+ * locks_wait. */
 static void on_confirmed(struct client_master_call *m, int result)
 {
     struct client_locks *k = container_of(m, struct client_locks, confirm.call);
@@ -57,26 +58,26 @@ void client_locks_confirm_init(struct client_locks *k)
     loop_timer_init(&k->confirm.timer, poll_confirm);
 }
 
-/* Returns whether the leader may have a lock of ours on the inode. A release leaves our copy first, and stays at the
- * head of its queue until the leader has responded. */
+/* Returns whether the leader may have a lock of ours on the inode. Queued requests count too: an unlock leaves our
+ * copy first, and stays in the queue until the leader has responded. */
 bool client_may_hold_lock(const struct curvine *cv, uint64_t inode)
 {
     return lock_table_first(&cv->locks->copy.table, inode) || link_table_find(&cv->locks->queue_heads, inode);
 }
 
-struct setting {
+struct closes_args {
     struct client_locks *locks;
     struct client_closes *closes;
 };
 
 static int set_here(void *arg)
 {
-    const struct setting *s = arg;
+    const struct closes_args *s = arg;
     s->locks->closes = s->closes;
     return 0;
 }
 
 void client_closes_set(struct curvine *cv, struct client_closes *c)
 {
-    (void)loop_call(cv->loop, set_here, &(struct setting){cv->locks, c});
+    (void)loop_call(cv->loop, set_here, &(struct closes_args){cv->locks, c});
 }

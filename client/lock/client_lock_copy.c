@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes the copy of the locks that we hold, and journals each change for a successor (client_resume.h). */
+/* Changes our copy of the locks that we hold, and journals each change for the daemon that takes over after a
+ * restart (client_resume.h). */
 #include <errno.h>
 
 #include "client/lock/client_locks.h"

@@ -9,7 +9,8 @@
 #include "client/lock/client_locks.h"
 
 #define TICK_MS 500
-#define IDLE_MS 10000 /* after this long without a lock, a new leader need not wait for us */
+/* After this long without a lock, we tell the leader that its successor need not wait for our report. */
+#define IDLE_MS 10000
 
 struct rec_op_head client_locks_head(void)
 {
@@ -33,7 +34,7 @@ static void lose_refused(struct client_locks *k, const struct wire_list *refused
         if (h)
             lose_lock(k, h);
     }
-    k->round += refused->count > 0; /* the leader still has those owners' other ranges */
+    k->round += refused->count > 0; /* report again, since the leader still has those owners' other ranges */
 }
 
 /* ---- rounds: reports of all our locks (client_locks.h) ---- */
@@ -112,7 +113,8 @@ void client_locks_lost(struct client_locks *k)
     client_locks_doubt(k);
 }
 
-/* A master that is elected again keeps our connection and forgets our locks: only its generation shows that. */
+/* Reports our locks again if needed, also when the leader's generation has changed. A master that is elected again
+ * keeps our connection but forgets our locks, and only its generation shows that. */
 static void on_tick(struct loop_timer *timer)
 {
     struct client_locks *k = container_of(timer, struct client_locks, tick);

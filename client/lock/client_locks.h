@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * File locks in the library. The leader decides; we keep a copy of what we hold. Whenever the two may differ (a new
- * leader, a lost response, a cancelled request) we begin a new round and report our whole copy to the leader. The copy
- * never has more than the leader has: we note a lock after it was granted, and forget it before we release it.
+ * Declares the client's side of file locks. The leader decides, and we keep a copy of the locks that we hold. Whenever
+ * the two may differ (a new leader, a lost response, a cancelled request), we report our whole copy to the leader. Each
+ * such report begins a numbered *round*. The copy never has more than the leader has: we note a lock after it was
+ * granted, and forget it before we release it.
  *
  *      client_lock.c          one request, from the file's queue to its end
  *      client_lock_report.c   rounds; locks that are lost; which waiting requests should try again
@@ -23,7 +24,7 @@ struct client_locks {
     struct locker *self; /* our session in the copy. lock_holder.user is the file that the owner last locked through */
     uint64_t round;
     bool reported; /* the leader has the current report of our locks, so requests may be sent */
-    bool listed;   /* our session's row may say that it uses locks */
+    bool listed;   /* the master may have recorded that our session uses locks */
     uint64_t generation, used_ns;
     struct loop_timer tick;
 
@@ -37,7 +38,8 @@ struct client_locks {
 
     struct client_closes *closes; /* a mount's pending closes; NULL: we learn of each close in time */
     struct {
-        struct msg_locks_confirm received, begun; /* the leader's last query; the last that we began to confirm */
+        /* The leader's last query whether our locks are still held; the last that we began to answer. */
+        struct msg_locks_confirm received, begun;
         bool busy;
         uint32_t checks;
         struct loop_timer timer;
@@ -57,7 +59,8 @@ int client_locks_init(struct curvine *cv); /* Errors: -ENOMEM */
 void client_locks_stop(struct curvine *cv);
 void client_locks_fini(struct curvine *cv);
 
-/* Any thread. Takes CURVINE_LOCK, and FLUSH and RELEASE of files that had locks. False: the request is none of these. */
+/* Submits a CURVINE_LOCK, or a FLUSH or RELEASE of a file that had locks. False: the request is none of these. Any
+ * thread. */
 bool client_lock_submit(struct curvine *cv, struct curvine_request *q);
 bool client_lock_cancel(struct curvine *cv, struct curvine_request *q);
 
@@ -68,9 +71,9 @@ void client_locks_start(struct client_locks *k);
 void client_locks_report(struct client_locks *k);
 /* Begins a new report of all our locks, because the leader's locks may differ from our copy. */
 void client_locks_doubt(struct client_locks *k);
-/* The session has ended, and its locks with it. */
+/* Drops all our locks, and marks their files as having lost them. Call it when the session has ended. */
 void client_locks_lost(struct client_locks *k);
-/* Polls the leader for wake-ups of waiting requests, and for its queries. */
+/* Polls the leader for waiting requests that should retry, and for its queries whether our locks are still held. */
 void client_locks_listen(struct client_locks *k);
 
 struct rec_op_head client_locks_head(void);
@@ -78,12 +81,13 @@ struct rec_op_head client_locks_head(void);
 /* ---- client_lock_confirm.c ---- */
 
 void client_locks_confirm_init(struct client_locks *k);
-/* Sends m when the closes up to now have been served. */
+/* Confirms our locks to the leader with m, once the mount has processed all closes up to now. */
 void client_locks_confirm(struct client_locks *k, const struct msg_locks_confirm *m);
 
 /* ---- client_lock_copy.c ---- */
 
-/* As lock_table_set() and lock_table_drop(). file: the lock is taken through it; NULL: part of the lock is released. */
+/* Change our copy of the locks, as lock_table_set() and lock_table_drop() do, and journal the change. file: the file
+ * through which the lock is taken; NULL: part of a lock is released. */
 int client_locks_set(struct client_locks *k, const struct rec_lock *l, struct curvine_file *file);
 void client_locks_drop(struct client_locks *k, struct lock_holder *h);
 int client_locks_restore(struct client_locks *k, struct curvine_file *(*file_of)(void *arg, uint64_t number),

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of operations, with the encoder and decoder of each: see client_codec.h. */
+/* Encodes each operation of curvine.h as a message to the master, and decodes its response, through one table. */
 #include "client/rpc/client_codec.h"
 
 #include <stdlib.h>
@@ -125,7 +125,8 @@ ENCODE(close, .inode = q->inode, .handle = q->handle)
 ENCODE(readdir, .inode = q->inode, .after = in(q->name), .max_entries = q->max,
        .max_bytes = (uint32_t)min(q->size, UINT32_MAX), .flags = q->flags)
 
-/* The entries, and after them the tags, live in one allocation that client_call frees after done. */
+/* Decodes a directory page. The entries, and after them the ETags, lie in one allocation that client_call_finish()
+ * frees after done(). */
 static int decode_readdir(struct curvine_request *q, const void *body, size_t n)
 {
     struct msg_readdir_response m;

@@ -24,7 +24,8 @@ struct client_op {
 /* Returns the table row of an operation, or NULL for a number that is no operation. */
 const struct client_op *client_op_of(enum curvine_op op);
 
-/* An encoded request begins with its op_head: fill in what is known only when it is sent. */
+/* Writes the session, slot and sequence into the op_head with which an encoded request begins. They are known only
+ * when it is sent. */
 void client_head_patch(struct buf *body, uint64_t session, uint32_t slot, uint64_t sequence);
 /* Stores the request's age in an encoded op_head. Only a head with OP_PATIENT gets an age. */
 void client_head_set_age(struct buf *body, uint64_t age_ns);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Acting for another key. A program with a key of the role gateway, or of an administrator, fetches a key by its id. With the secret it can
- * check a signature, and with auth_key_format() as the option `key` it opens a handle that has exactly that key's rights. The masters end
- * that handle's session when the key is revoked. Not part of the public library.
+ * Lets a gateway act with the rights of another key. A program with a key of the role gateway, or of an administrator,
+ * fetches a key by its id. With the secret it can check a signature, and with auth_key_format() as the option `key` it
+ * opens a handle that has exactly that key's rights. The masters end that handle's session when the key is revoked. Not
+ * part of the public library.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Messages to the leading master that are not file system requests: status and administration. For cv and the other
- * programs of the project; not part of the public library.
+ * Declares the library's private interface for cv, cv-fuse and the project's other programs: status and administration
+ * messages to masters and workers, and special flags and queries for open files. It is not part of the public library.
  */
 #pragma once
 
@@ -19,12 +19,13 @@ struct uuid client_cluster(const struct curvine *cv);
 void client_timeout_set(struct curvine *cv, uint32_t timeout_ms);
 uint32_t client_timeout_ms(const struct curvine *cv);
 
-/* Limits the handle's memory. Call before the first file is opened. write_bytes limits each of these: gathered writes,
- * writes in flight, and the memory shared with one worker. mapped_bytes limits the pages that client_piece_touched()
- * leaves in the process. */
+/* Limits the handle's memory. Call before the first file is opened. write_bytes limits each of these: buffered
+ * writes, writes in flight, and the memory shared with one worker. mapped_bytes limits the pages that
+ * client_piece_touched() leaves in the process. */
 void client_limit_memory(struct curvine *cv, uint64_t write_bytes, uint64_t mapped_bytes);
 
-/* Notes that the caller has read the mapping of this piece, which was the only one of its pin. Any thread. */
+/* Notes that the caller has read this piece through its mapping, so that its pages count against the limit. pin:
+ * from the read, which must have returned only this piece. Any thread. */
 void client_piece_touched(struct curvine *cv, void *pin, const struct curvine_piece *piece);
 
 /* Sends a message and waits. The response's body is appended to *response; decoded texts borrow from it. It retries
@@ -38,8 +39,8 @@ int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc
  * since its name was looked up, and the first read would fail with -CV_STALE_IDENTITY. So an open by name reads one
  * byte first, and after that error looks the name up again. Call in done() of CURVINE_OPEN. */
 bool client_file_needs_store(const struct curvine_file *file);
-/* Flags of the CURVINE_READ that follows client_file_needs_store(). It brings all of a small file, so later reads need
- * no request. */
+/* A value for the flags of the CURVINE_READ that follows client_file_needs_store(). That read fetches all of a small
+ * file, so later reads need no request. */
 #define CLIENT_READ_FIRST 0x1305a7c1u
 
 /* True: until this open, nobody had ever truncated the file or changed one of its bytes. False also if the master does not count that. */
@@ -54,16 +55,16 @@ struct client_light_counts {
 };
 struct client_light_counts client_light_counts(const struct curvine *cv);
 
-/* For the slow log: the worker whose call about this inode took longest, of the calls that have ended since since_ns.
- * 0: none took long. *ret_queried_store: the worker had to fetch. Any thread. */
+/* Returns, for the slow log, the worker whose call about this inode took longest, of the calls that have ended since
+ * since_ns. 0: none took long. *ret_queried_store: the worker had to fetch from the store. Any thread. */
 uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns, bool *ret_queried_store);
 
 /* As curvine_submit() of a GETATTR, but attr becomes that of the directory above inode, without a lease. Errors: see MSG parent. */
 void client_submit_parent(struct curvine *cv, struct curvine_request *q);
 
-/* Flags of a CURVINE_ADVISE: does a worker of this host have all of this read-only file in one file of its own, which
- * never changes? It ends within 50 ms. After a success, client_file_whole() is its descriptor, borrowed for as long as
- * the file is open. */
+/* A value for the flags of a CURVINE_ADVISE, for FUSE passthrough. The request succeeds if a worker of this host has
+ * all of this read-only file in one file of its own, which never changes. It ends within 50 ms. After a success,
+ * client_file_whole() returns that file's descriptor, borrowed for as long as the file is open. */
 #define CLIENT_ADVISE_WHOLE    0x1303u
 #define CLIENT_WHOLE_BYTES_MIN (1u << 20) /* passthrough does not pay for smaller files */
 int client_file_whole(const struct curvine_file *file);
@@ -84,8 +85,9 @@ enum client_closer {
 /* Was a lock on this inode requested here since its open? Only then can a close have locks to release. Any thread. */
 bool client_file_had_locks(const struct curvine_file *file);
 
-/* Declares that the file will be a copy; call before its first write. Each write then gives it the original's time,
- * unless that is 0, which saves a request. A write of the whole file may go into a bundle. */
+/* The source of a file that is being copied. Pass it to client_file_copies() before the copy's first write. Each
+ * write then gives the copy this mtime, unless that is 0, which saves a request. A worker may pack a write of the
+ * whole file into a bundle with other small files. */
 struct client_original {
     uint64_t size, mtime_ns;
 };
@@ -101,8 +103,10 @@ int client_query_worker(struct curvine *cv, uint64_t worker, uint16_t type, cons
                         const void *record, const void *data, uint32_t data_n, uint32_t timeout_ms,
                         struct buf *response);
 
-/* Did the leader say, when the session was opened, that it heeds GROUP_KERNEL_CHECKED from this client? */
+/* Returns whether the leader accepts GROUP_KERNEL_CHECKED from this client, which says that the kernel has checked a
+ * caller's groups. The leader says so when the session is opened. */
 bool client_may_cite_kernel(const struct curvine *cv);
 
-/* How often a directory's fsync has returned -CV_ACK_LOST. Only one user of the handle gets each loss. Any thread. */
+/* Returns how often a directory's fsync has returned -CV_ACK_LOST. Only one user of the handle gets each such error,
+ * so the others can watch this count. Any thread. */
 uint64_t client_losses_reported(const struct curvine *cv);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Several calls of client_query_worker() at once. They share the thread's wake-up, and their packets. */
+/* Lets cv and jobs query several workers in parallel. Unlike separate calls of client_query_worker(), the queries
+ * share one wake-up of the thread, and their packets. */
 #pragma once
 
 #include "client/rpc/client_query.h"

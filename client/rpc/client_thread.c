@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The per-thread settings of waiting calls, and the wait itself: see client_thread.h. */
+/* Lets a thread wait for a request, and cancels that request when the thread gives up. It also holds the per-thread
+ * settings of client_thread.h. */
 #include "client/rpc/client_thread.h"
 
 #include "base/clock.h"
@@ -25,7 +26,7 @@ struct rec_op_head client_thread_head(void)
         .uid = c ? c->uid : geteuid(), .gid = c ? c->gid : getegid(), .pid = (uint32_t)getpid()};
 }
 
-struct giving_up {
+struct cancel_args {
     sem_t *ended;
     int (*cancel)(void *arg);
     void *arg;
@@ -33,7 +34,7 @@ struct giving_up {
 
 static int cancel_unless_ended(void *arg)
 {
-    struct giving_up *g = arg;
+    struct cancel_args *g = arg;
     int posted = 0;
     sem_getvalue(g->ended, &posted);
     return posted > 0 ? 0 : g->cancel(g->arg);
@@ -46,7 +47,7 @@ void client_thread_wait(struct loop *loop, sem_t *ended, int (*cancel)(void *arg
         if (thread_sem_wait(ended, clock_ns() + POLL_MS * NS_PER_MS))
             return;
         if (*give_up)
-            loop_call(loop, cancel_unless_ended, &(struct giving_up){ended, cancel, arg});
+            loop_call(loop, cancel_unless_ended, &(struct cancel_args){ended, cancel, arg});
     }
     while (sem_wait(ended) < 0)
         ;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Settings for the waiting calls of one thread (curvine_run(), calls by path, client_query(), client_query_worker()). With them a
- * daemon works for several users through one handle, and stops without waiting for deadlines. Not part of the public library.
+ * Declares per-thread settings for the library's blocking calls (curvine_run(), calls by path, client_query(),
+ * client_query_worker()). With them a daemon works for several users through one handle, and stops without waiting for
+ * deadlines. Not part of the public library.
  */
 #pragma once
 
@@ -21,10 +22,11 @@ struct client_thread {
 
 extern _Thread_local struct client_thread client_thread;
 
-/* Returns this thread's head_flags, with the age that fresh_ms allows now. */
+/* Returns this thread's head_flags, with the greatest age of a listing that fresh_ms allows now. */
 uint32_t client_thread_flags(void);
 
-/* The fields that a job's calls by path send beside client_thread_flags(): see REC op_head. */
+/* How fresh the names must be that a job looks up by path, and how many it will look up. They are sent beside
+ * client_thread_flags(): see REC op_head. */
 struct client_job {
     uint64_t fresh_ms;
     uint32_t names;

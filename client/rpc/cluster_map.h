@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The map of workers from the master, and where the blocks of a file are: for cv and for jobs. */
+/* Lets cv and jobs fetch the map of workers, and find out which workers have the blocks of a file. */
 #pragma once
 
 #include "client/curvine.h"
@@ -17,7 +17,7 @@ struct cluster_map {
 int cluster_map_get(struct curvine *cv, struct cluster_map *ret);
 void cluster_map_fini(struct cluster_map *m);
 
-/* Returns how many workers the leader awaits. A new leader knows their space only when they have registered with it. */
+/* Returns how many workers have not yet registered with a new leader. Until they have, it does not know their space. */
 unsigned cluster_awaited(const struct cluster_map *m);
 
 /* Fetches the map again until the leader awaits no worker, but not for longer than it takes to find a dead one. Errors:
@@ -27,10 +27,10 @@ int cluster_map_settle(struct curvine *cv, struct cluster_map *m);
 /* Is any worker up, other than this one (0: none is left out)? */
 bool cluster_any_up(const struct cluster_map *m, uint64_t except);
 
-/* Calls each() for all blocks of a file that have content, in order. `worker` holds a written block, preferably a
- * worker that is up, or is to hold a block of the under file system; 0: none can. written: the block has a row;
- * otherwise block.epoch is 0. A file with inline content has no blocks. A negative result of each() ends the call.
- * Errors: of each(), of client_query(). */
+/* Calls each() for all blocks of a file that have content, in order. For a written block, `worker` is a replica,
+ * preferably one that is up. For a block of the store, it is the worker that would cache it, or 0 if none can.
+ * written: the block has a row; otherwise block.epoch is 0. A file with inline content has no blocks. A negative
+ * result of each() ends the call. Errors: of each(), of client_query(). */
 struct block_place {
     struct rec_block block;
     uint64_t worker;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The ring of changes that no majority has yet: see change_log.h. */
+/* Implements the ring buffer of changes that a mount has acknowledged and that no majority of masters has yet: see
+ * change_log.h. */
 #include <assert.h>
 #include <string.h>
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The log of changes that a mount has acknowledged and that no majority has yet: a ring of encoded rec_change. It holds
- * no pointers, so it can lie in shared memory and outlive the process. A record counts from the moment that `tail` is
- * stored. One writer.
+ * Keeps the changes that a mount has acknowledged and that no majority of masters has yet, in a ring of encoded
+ * rec_change. The ring holds no pointers, so it can lie in shared memory and outlive the process. A record is valid
+ * from the moment that `tail` is stored. It has one writer.
  */
 #pragma once
 
@@ -12,7 +12,8 @@
 
 #define CHANGE_LOG_ROOTS 8192u
 
-/* A request's note of the change that was logged for it. It is written first, and counts if the log has reached the number. */
+/* Tells a restarted daemon which change was logged for a request. The note is written before the change, and is
+ * valid only if the log has reached its number. */
 struct change_log_note {
     _Atomic uint64_t number; /* the change's number; 0: none */
     uint64_t inode;          /* the inode that the change made, or concerns */
@@ -23,8 +24,8 @@ struct change_log {
     _Atomic uint64_t head, tail; /* the ends of the ring, as byte counts that do not wrap */
     uint64_t capacity;
     _Atomic uint64_t last; /* number of the newest change; change_log_recover() corrects it */
-    /* Directories that the leader may count as ours, and that the log does not give back; 0: free. The first is the
-     * claim in flight. */
+    /* Directories that the leader may count as delegated to us, and that the log does not give back; 0: a free
+     * entry. Entry 0 is the directory whose delegation is being requested. */
     _Atomic uint64_t roots[CHANGE_LOG_ROOTS];
     uint8_t bytes[];
 };

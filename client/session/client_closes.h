@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lets the lock code wait for a mount's pending closes. A mount learns of a close only after close(2) has returned.
- * lock/locks.h says why the leader queries that. */
+/* Lets the lock code wait for a mount's pending closes. A mount learns of a close only after close(2) has returned,
+ * so it may still hold a lock that the program has released. lock/locks.h says when the leader asks about that. */
 #pragma once
 
 #include <stdbool.h>
@@ -11,7 +11,8 @@ struct curvine;
 /* A mount's callbacks about its pending closes. Both run on the library's thread, and do not wait. */
 struct client_closes {
     void (*begin)(struct client_closes *c);
-    /* Have all files with locks been released that programs closed before begin()? Polled until they have. */
+    /* Returns whether the mount has released all files with locks that programs closed before begin(). It is polled
+     * until it returns true. */
     bool (*are_served)(struct client_closes *c);
 };
 

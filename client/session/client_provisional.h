@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Provisional changes (docs/reference/semantics.md): the leader acknowledges them before the journal has them, and the
- * handle keeps them until it does. CURVINE_OWN_DIRECTORIES turns them on; cv-fuse and cv fs do so themselves. Not part
- * of the public library.
+ * Lets our programs turn on provisional changes (docs/reference/semantics.md). The leader acknowledges them before the
+ * journal has them, and the handle keeps them until it does. CURVINE_OWN_DIRECTORIES turns them on; cv-fuse and cv fs
+ * do so themselves. Not part of the public library.
  */
 #pragma once
 
@@ -12,7 +12,7 @@
 #define PROVISIONAL_LOG_BYTES (sizeof(struct change_log) + (256u << 10))
 
 enum provisional_use {
-    PROVISIONAL_NONE,  /* only what a predecessor has left is replayed */
+    PROVISIONAL_NONE,  /* no new provisional changes; only those of the previous daemon are replayed */
     PROVISIONAL_FILES, /* closing a file waits for the journal */
     /* The rename that names a new file waits for the journal, not its close. After a loss, all renames fail. */
     PROVISIONAL_COPIES,
@@ -22,7 +22,8 @@ enum provisional_use {
  * predecessor's; NULL: the handle's own. Errors: -ENOMEM. */
 int client_provisional_start(struct curvine *cv, struct change_log *log, enum provisional_use use);
 
-/* Waits up to timeout_ms until a majority has all changes. Otherwise curvine_close() leaves the session open. */
+/* Waits up to timeout_ms until a majority of masters has all provisional changes. If some remain, curvine_close()
+ * leaves the session open. */
 void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms);
 
 /* Send what another handle has left in its log, and take out what the leader confirms. Errors: as client_query(); -CV_CHANGES_LOST. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a client counts for cv top, cv stats and cv profile: bytes, latencies, and its busiest inodes. The report travels
- * with each renewal of the session, so it costs no message.
+ * Counts a client's bytes, latencies and busiest inodes for cv top, cv stats and cv profile. The report travels with
+ * each renewal of the session, so it costs no message.
  */
 #pragma once
 
@@ -15,25 +15,27 @@ struct rpc_frame;
 struct client_report *client_report_new(void); /* NULL: no memory; then nothing is counted */
 void client_report_free(struct client_report *p);
 
-/* Any thread: a request ends with q->result. type, body: of its message to the master; 0, NULL: it was about content. */
+/* Counts a request that has ended with q->result. type, body: of its message to the master; 0 and NULL for an
+ * operation on content. Any thread. */
 void client_report_request(struct curvine *cv, const struct curvine_request *q, uint16_t type, const struct buf *body,
                            uint64_t inode, uint64_t began_ns);
-/* Any thread: a read was served from local data. */
+/* Counts a read that was served from local data. Any thread. */
 void client_report_read(struct curvine *cv, uint64_t inode, uint64_t bytes);
-/* Any thread: a worker has responded to block_read; or to block_fill, where f may be NULL. */
+/* Count a worker's response to block_read, or to block_fill, where f may be NULL. Any thread. */
 void client_report_received(struct curvine *cv, const struct rec_block *block, uint64_t bytes, uint64_t missed,
                             bool is_local);
 void client_report_filled(struct curvine *cv, uint64_t inode, uint32_t attachment, const struct rpc_frame *f);
 
-/* Any thread, for cv cost: a file of this size was opened to be read; these bytes of a file that is not light were read. */
+/* Count for cv cost: the open of a file for reading, and a range that was read from a file that is not light. Any
+ * thread. */
 void client_report_opened(struct curvine *cv, uint32_t attachment, uint64_t size);
 void client_report_served(struct curvine_file *f, uint64_t offset, uint64_t end);
 
-/* Any thread, for client_waited_for(): a call to a worker has ended after `ns`. inode 0: not known. */
+/* Records for client_waited_for() that a call to a worker took `ns`. inode 0: not known. Any thread. */
 void client_report_waited(struct curvine *cv, uint64_t inode, uint64_t worker, uint64_t ns, bool queried_store);
 
-/* On the loop: the next report for the leader; valid until the next call. Empty if it is too early and not the last.
- * first() adds the rows that it begins with. */
+/* Returns the next report for the leader, valid until the next call. It is empty if the previous one is too recent,
+ * unless `last` is set. first() adds the report's first rows. On the loop. */
 struct text client_report_next(struct curvine *cv, bool last, void (*first)(struct curvine *cv, struct rows *rows));
 
 /* What a mount adds to reports: rows before the client's own row, and cells to that row. Any thread calls them. */

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Lets another process continue a handle's session, with its open files, locks and unfinished changes. For cv-fuse; not
- * part of the public library. To the successor a restart is much like a new leader: it reasserts its files and reports
- * its locks.
+ * part of the public library. To that successor, a restart is much like a new leader: it reports its open files and its
+ * locks.
  *
  *      each process     client_open_resumable(), client_file_track(), client_submit_once()
  *      a successor      client_open_resumable(), client_restore_*(), client_delegation_start(), client_resume()
  *
  *      client_resume():  log of delegations -> session_resume -> reassert, locks, give back -> reassert with `done`
  *
- * Requests may be submitted as soon as client_resume() has returned: they wait for the leader as always. If the session cannot be
- * continued, the handle opens a new one, as after any session that has ended.
+ * Requests may be submitted as soon as client_resume() has returned: they wait for the leader as always. If the session
+ * cannot be continued, the handle opens a new one, as after any session that has ended.
  */
 #pragma once
 
@@ -40,7 +40,8 @@ void client_submit_once(struct curvine *cv, struct curvine_request *q, struct re
 int client_restore_file(struct curvine *cv, struct resume_file *row, struct curvine_file **ret);
 /* Restores the predecessor's locks. Call after all files are restored. file_of() may return NULL. Errors: -ENOMEM. */
 int client_restore_locks(struct curvine *cv, struct curvine_file *(*file_of)(void *arg, uint64_t number), void *arg);
-/* Announces a request that will be submitted again. opens: it is an OPEN or a CREATE. */
+/* Restores the record of a predecessor's request, which the caller will submit again. opens: it is an OPEN or a
+ * CREATE. */
 void client_restore_change(struct curvine *cv, struct resume_change *record, bool opens);
 
 /* Continues the session after everything is restored. shown_ms: as in MSG session_resume. */

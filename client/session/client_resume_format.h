@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a handle keeps outside of its process, so that another process can continue its session (client_resume.h). It lies in the state
- * file of a mount: a change here needs a new CVFS_STATE_LAYOUT.
+ * Defines the records that a handle keeps outside of its process, so that another process can continue its session
+ * (client_resume.h). They lie in the state file of a mount: a change here needs a new CVFS_STATE_LAYOUT.
  *
- * The process may be killed between any two stores. So nothing here is a pointer, and one last store makes each record valid.
+ * The process may be killed between any two stores. So nothing here is a pointer, and one last store makes each record
+ * valid.
  */
 #pragma once
 
@@ -49,7 +50,8 @@ struct resume_change {
     uint64_t inode, handle;
 };
 
-/* One call of lock_table_set(). file: the number of the file that the lock was taken through; 0: unchanged. */
+/* One entry of the lock journal: the arguments of a call of lock_table_set(). file: the number of the file that the
+ * lock was taken through; 0: unchanged. */
 struct resume_lock {
     uint64_t inode, owner, first, last, file;
     uint32_t pid;
@@ -65,7 +67,8 @@ struct resume_session {
     uint32_t incarnation;
     uint8_t acks_early, changes_lost, uses_locks, unused;
 
-    /* The held locks, as a journal. It is compacted into the other half. locks_end: the entry after the last one, counted over both. */
+    /* The end of the journal of held locks: the index after its last entry, counted over both halves of `locks`.
+     * Compaction writes the journal into the other half. */
     _Atomic uint32_t locks_end;
     uint32_t unused2;
     struct resume_lock locks[2][RESUME_LOCKS];

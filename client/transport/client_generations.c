@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Maps the table of generations, in which a worker of this host revokes its verification of a block:
- * read/client_trust.c. */
+/* Maps a local worker's table of block generations into memory. The worker changes an entry there when readers may
+ * no longer trust that block: read/client_trust.c. */
 #include <errno.h>
 #include <sys/mman.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connections to workers. A link is the connection of one data loop to one worker. The control loop makes and frees it,
- * and in between reads only silent_ns and the fields that never change.
+ * Opens and watches connections to workers. A *link* is the connection of one data loop to one worker. The control loop
+ * creates and frees it, and in between reads only silent_ns and the fields that never change.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,7 +52,8 @@ static void on_socket_state(struct rpc_client *c, int error, const struct msg_he
     }
 }
 
-/* Keeps an idle connection open, since shared memory and the table of generations would end with it. */
+/* Returns whether an idle connection has to stay open, because shared memory or the table of generations would end
+ * with it. */
 static bool shares_resources(void *worker)
 {
     const struct client_worker *w = worker;
@@ -79,7 +80,7 @@ static struct rpc_client *connect_to(struct loop *loop, struct client_worker *w,
         .address = address,
         .default_port = WORKER_PORT,
         .self = {.role = RPC_CLIENT, .program = w->cv->program, .ring = w->cv->ring},
-        .node = w->id, /* a worker that was formatted anew has the address, but not the files that are open here */
+        .node = w->id, /* check the id: a worker that was formatted anew has the same address, but not our open files */
         .session = only_reads ? 0 : w->cv->session,
         .pause_max_ms = RECONNECT_MS,
         .queued_bytes = (uint32_t)(bound(rpc_queued_bytes) + min(memory_bytes / 4, bound(client_write_bytes))),
@@ -92,7 +93,7 @@ static struct rpc_client *connect_to(struct loop *loop, struct client_worker *w,
                             : on_state,
         .user = w,
     };
-    if (w->cv->leader) /* a cluster that was restored under a new id still lists the workers of the old one */
+    if (w->cv->leader) /* check the cluster id: a cluster restored under a new id still lists the old one's workers */
         memcpy(o.self.cluster, rpc_leader_incarnation(w->cv->leader).cluster.b, sizeof(o.self.cluster));
     struct rpc_client *c;
     int r = rpc_client_new(loop, &o, &c);
@@ -221,7 +222,8 @@ struct loop *client_link_loop(const struct client_link *l)
     return l->loop;
 }
 
-/* A worker that responds on another link is not silent. If only this connection is dead, its probe closes it. */
+/* Returns for how long a link has been silent. A response on any link to the same worker counts. If only this
+ * connection is dead, its unanswered ping closes it. */
 uint64_t client_link_silent_ms(const struct client_link *l)
 {
     const uint64_t silent_ns = l->silent_ns, since_ns = max(silent_ns, (uint64_t)l->worker->last_contact_ns);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the worker that is much slower than the others. Only reads of data that it had cached count, so a distant store
- * makes no worker slow. A read's time is divided among all bytes that the worker delivered meanwhile, so a long queue
- * of our own reads does not either. When all workers are slow, none is.
+ * Finds the worker that is much slower than the others. Only reads of data that the worker had cached count, so a
+ * distant store makes no worker slow. A read's time is divided among all bytes that the worker delivered meanwhile, so
+ * a long queue of our own reads makes none slow either. When all workers are slow, none is.
  *
  * A slow or failed read is two strikes, and a fast one takes one back. The worker is avoided when the strikes add up
  * and persist, until client_retest.c finds that it has recovered.
@@ -21,16 +21,16 @@
 #define RESPONSE_BYTES (64u << 10) /* a round trip counts as this many bytes */
 #define SLOW_FACTOR    10u
 #define SLOW_MIN_NS    (20 * NS_PER_MS) /* a faster read is never slow: it may be a seek, or a wait for a processor */
-#define OTHERS_MAX     15u              /* the median of up to this many other workers is the measure */
+#define OTHERS_MAX     15u              /* a worker is compared with the median of up to this many others */
 #define STRIKES_AVOID  6u
 #define STRIKES_MAX    12u
 #define SLOW_FOR_NS    (500 * NS_PER_MS)
-/* A worker counts as failing after this time, which is longer than a restart. A refused connection costs a reader
- * little. */
+/* Reads must keep failing for this long before that gets their worker avoided. It is longer than a restart, and a
+ * refused connection costs a reader little. */
 #define FAILING_FOR_NS (3 * NS_PER_S)
 #define AVOID_MIN_NS   NS_PER_S /* the shortest time for which a worker is avoided; it doubles with each relapse */
 #define RELAPSES_MAX   5u
-#define REPORT_BYTES   2048 /* a report holds about 80 workers, since a thousand clients report each second */
+#define REPORT_BYTES   2048 /* enough for about 80 workers; kept small, since a thousand clients report each second */
 #define RELAPSE_NS     (60 * NS_PER_S)
 
 struct client_pace_mark client_pace_mark(const struct client_worker *w)
@@ -73,7 +73,7 @@ bool client_pace_is_overdue(struct client_worker *w, struct client_pace_mark mar
 {
     const uint64_t ns = clock_ns() - mark.sent_ns, delivered = w->pace.delivered - mark.delivered;
     const uint32_t cost = cost_of(ns, delivered + bytes + RESPONSE_BYTES);
-    /* The other workers may not have been measured. */
+    /* A worker that has delivered nothing for long is overdue even if the others were never measured. */
     return is_slow(w, ns, cost) || (!delivered && ns >= FAILING_FOR_NS);
 }
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Repeats the last slow or failed read at an avoided worker, and discards the data. So no program waits to learn that
- * the worker is still slow, and the leader keeps getting reports about it. The worker fetches nothing from a store for
- * this read.
+ * Tests whether an avoided worker has recovered. It repeats the last slow or failed read there, and discards the data.
+ * So no program waits to learn that the worker is still slow, and the leader keeps getting reports about it. The worker
+ * fetches nothing from a store for this read.
  */
 #include <stdlib.h>
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Memory shared with a worker of this host. A write puts its content into a slot there, and only a message goes through
- * the socket. The worker gives the memory (MSG block_memory), one for each connection. Until it is here, for short
- * pieces when all slots are taken, and with workers that give none, the content follows the message through the socket.
+ * Passes written data to a worker of this host through shared memory. A write puts its content into a slot there, and
+ * only a message goes through the socket. The worker gives the memory (MSG block_memory), one for each connection. The
+ * content follows the message through the socket instead until the memory has arrived, if a short write finds all slots
+ * taken, or if the worker gives none.
  *
  * A slot may be used again only when the worker has responded, otherwise the worker could write somebody else's bytes.
  * So after a write that ended without a response (deadline, cancelled, connection lost) the whole memory is abandoned:

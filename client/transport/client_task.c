@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Work that the control loop gives to other threads. Data loops start with the first task, and more when those are busy. So a process
- * that reads little has one, whatever the host. A task owns all that it touches, and takes no lock.
+ * Hands large copies and transfers (tasks) from the control loop to other threads. Data loops start with the first
+ * task, and more when those are busy. So a process that reads little has one, whatever the host. A task owns all that
+ * it touches, and takes no lock.
  *
  * The control loop copies, checks or transfers less than 128 KiB at a time, or 512 KiB with fewer than 4 cores. Larger
  * work is divided like this:
  *
  * - A data loop does block_read and block_write by TCP, with TLS and CRC, on its own connection. It also reads a local
  *   block that had to wait, and fills shared memory.
- * - The caller copies from a chunk to a reader, or from a writer to a gathered buffer, if it is waiting. Otherwise a
+ * - The caller copies from a chunk to a reader, or from a writer to a write buffer, if it is waiting. Otherwise a
  *   data loop does.
  * - The thread that has the bytes sends the mount's response to a READ, straight from the chunks.
  * - The control loop sends content that follows a message on the unix socket. That happens if the local worker is
@@ -18,9 +19,10 @@
  * next. A handle uses about 256 connections for them, or two to each worker if that is more. A forked child closes the
  * descriptors of all loops.
  *
- * While the control loop sleeps, a thread of cv-fuse or a data loop may run its own work in the loop's place (loop_help()). That saves a
- * wake-up. The thread makes any resulting copy only after it has left the loop (loop_help_defer()). Cancelling a transfer never waits for the
- * worker, and keeps the connection: rpc_conn_recall() sends the rest from a copy, or drops it.
+ * While the control loop sleeps, a thread of cv-fuse or a data loop may run its own work in the loop's place
+ * (loop_help()). That saves a wake-up. The thread makes any resulting copy only after it has left the loop
+ * (loop_help_defer()). Cancelling a transfer never waits for the worker, and keeps the connection: rpc_conn_recall()
+ * sends the rest from a copy, or drops it.
  */
 #include <errno.h>
 #include <stdlib.h>

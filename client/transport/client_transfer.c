@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One call that moves content. Its bytes are received and sent in place, and checked where they pass:
+ * Runs one block_read or block_write call to a worker. Its bytes are received and sent in place, and checked where they
+ * pass:
  *
  *      small, or by the unix socket      all on the control loop: handing it over would cost as much
  *      large, by TCP                     all on a data loop
@@ -36,7 +37,7 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
     const bool has_body =
         f && (result == 0 || (result == -ETIME && !t->pinned.into)); /* the body of -ETIME has the worker's clock */
     t->result = has_body ? take_response(t, f) ?: result : result;
-    /* This response has a body: see MSG block_write. */
+    /* -CV_BUSY with a body means that the worker is fetching the block's old content: see MSG block_write. */
     if (result == -CV_BUSY && !t->pinned.into && f && f->header.body_len)
         t->result = -CV_STORE_WORKS;
     t->outcome =
@@ -97,8 +98,8 @@ static void run_cancel(struct client_task *task)
 
 /* ---- on the control loop ---- */
 
-/* A task has returned. The canceller has already acted on a cancellation, so a response that arrived before it does not
- * count. */
+/* Continues a transfer once its tasks are back from other threads. After a cancellation, even a response that
+ * arrived earlier is ignored, since the canceller has already acted on the cancellation. */
 static void task_returned(struct client_transfer *t)
 {
     if (--t->away)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How bytes reach workers. The control loop decides, and leaves large copies, checksums and transfers to data loops:
+ * Declares the layer that moves file content between the client and the workers. The control loop decides, and leaves
+ * large copies, checksums and transfers to data loops:
  *
  *      control loop --task--> data loop --link--> worker
  *           ^                     |
@@ -25,7 +26,7 @@
 #include "report/outcomes.h"
 #include "wire/write_clock.h"
 
-/* How well one worker has served this client. Any thread. */
+/* One worker's speed and failures, as this client has seen them. Any thread. */
 struct client_pace {
     _Atomic bool avoided;       /* the worker is much slower than the others, or fails */
     _Atomic uint32_t cost;      /* recent ns per KiB of data that the worker had cached; 0: not known */
@@ -58,8 +59,9 @@ struct client_worker {
     uint32_t weight;
     struct rpc_client *tcp, *unix_socket;
     struct rpc_call tcp_ping, unix_ping;
-    uint64_t socket_failed_until_ns;         /* TCP is used instead of the unix socket until this time */
-    _Atomic uint64_t keeps_nothing_until_ns; /* the worker is not queried about host copies until this time */
+    uint64_t socket_failed_until_ns; /* TCP is used instead of the unix socket until this time */
+    /* The worker is not asked to keep copies of remote blocks until this time. */
+    _Atomic uint64_t keeps_nothing_until_ns;
     /* The data loops' links by loop_choice.index, TCP then unix; allocated with the first link. */
     struct client_link **links;
     _Atomic uint64_t last_contact_ns; /* when a link last had a response. Any thread may use the atomic fields */
@@ -67,10 +69,11 @@ struct client_worker {
     _Atomic uint64_t silent_ns;       /* when we last gave up on the worker for its silence; 0: never */
     struct client_holds holds;        /* the worker's files that are open here */
     struct rpc_call release;
-    struct client_shared *shared;  /* memory shared over the worker's unix socket; NULL: none (yet) */
-    _Atomic uint32_t *generations; /* the worker's table of generations, at a fixed address; NULL: none yet */
-    bool has_generations;          /* the table is that of the running worker; otherwise it is zeros */
-    bool shows_pages;              /* the kernel reports which pages of the worker's files are in memory */
+    struct client_shared *shared; /* memory shared over the worker's unix socket; NULL: none (yet) */
+    /* The worker's shared table of block generations, at a fixed address; NULL: none yet. */
+    _Atomic uint32_t *generations;
+    bool has_generations; /* the table is that of the running worker; otherwise it is zeros */
+    bool shows_pages;     /* the kernel reports which pages of the worker's files are in memory */
     struct rpc_call memory_call;
     uint64_t memory_again_ns; /* shared memory is not requested before this time */
 };
@@ -86,8 +89,8 @@ uint64_t client_near_worker(const struct curvine *cv); /* a worker on this host 
 bool client_worker_is_local(struct client_worker *w);  /* returns whether the worker's unix socket is worth trying */
 struct rpc_client *client_worker_conn(struct client_worker *w, bool local_only); /* NULL: no connection */
 void client_workers_probe(struct curvine *cv);                                   /* call every CLIENT_TICK_MS */
-/* For a call that another replica could take over: has its worker been silent for limit_ms? A worker that has failed
- * lately gets less time. Call every CLIENT_WATCH_MS. */
+/* Returns whether a call's worker has been silent for limit_ms, so that another replica should take over. A worker
+ * that has failed lately gets less time. Call every CLIENT_WATCH_MS. */
 bool client_worker_is_silent(struct client_worker *w, const struct rpc_call *call, uint64_t sent_ns, uint32_t limit_ms);
 /* As client_worker_is_silent(), if the caller knows for how long a ping has had no response. */
 bool client_worker_is_silent_for(struct client_worker *w, uint64_t silent_ms, uint32_t limit_ms);
@@ -95,7 +98,7 @@ bool client_worker_is_suspect(const struct client_worker *w); /* returns whether
 
 /* ---- client_worker_map.c: any thread ---- */
 
-/* A worker is suspect for this long after a failure; by then the master has found it down, if it is. */
+/* How long a worker counts as suspect after a failure. By then the master has noticed if it is down. */
 #define CLIENT_SUSPECT_MS 10000
 
 /* A snapshot of the workers. It never changes: the control loop replaces it. */
@@ -116,7 +119,7 @@ struct client_worker_map *client_worker_map_get(struct client_content *c);
 void client_worker_map_unref(struct client_worker_map *m); /* NULL is fine */
 /* The worker's index in entries; id must be there. */
 unsigned client_worker_map_place(const struct client_worker_map *m, uint64_t id);
-/* NULL: the map lacks the worker. */
+/* Returns the worker with this id, or NULL if the map lacks it. */
 struct client_worker *client_worker_map_find(const struct client_worker_map *m, uint64_t id);
 
 /* Lists the workers to try for a block, best first: sound workers, then those that the master advises against, then
@@ -136,7 +139,7 @@ enum client_outcome {
     OUTCOME_UNKNOWN, /* the request was cancelled, or a store may have caused the result */
 };
 
-/* A snapshot of a worker's pace, taken when a request is sent. */
+/* The time and the worker's count of delivered bytes when a request is sent. Its speed is measured from them. */
 struct client_pace_mark {
     uint64_t sent_ns, delivered;
 };
@@ -166,7 +169,7 @@ void client_generations_fini(struct client_worker *w);
 
 /* ---- client_shared.c ---- */
 
-/* A slot of shared memory, for one piece. memory NULL: none. */
+/* A slot of memory that is shared with a worker, for the data of one write message. memory NULL: no slot. */
 struct client_shared_slot {
     struct client_shared *memory;
     uint32_t number;
@@ -177,14 +180,16 @@ struct client_shared_slot {
 bool client_shared_take(struct client_worker *w, struct rpc_client *conn, uint32_t n, struct client_shared_slot *ret);
 bool client_shared_is_full(const struct client_worker *w); /* w shares memory and has no free slot; NULL is fine */
 uint8_t *client_shared_bytes(const struct client_shared_slot *slot); /* returns the slot's CLIENT_IO_MAX bytes */
-/* True: the worker can read data, which is in the slot, by this connection. */
+/* Returns whether the worker can read `data`, which lies in the slot, through the memory of this connection.
+ * *ret_offset is then its offset in that memory. */
 bool client_shared_shows(const struct client_worker *w, const struct rpc_client *conn,
                          const struct client_shared_slot *slot, const uint8_t *data, uint32_t *ret_offset);
 /* Frees the slot when its call has ended. responded: the worker has responded, so it no longer reads the slot. Does
  * nothing if no slot was taken. */
 void client_shared_give_back(struct client_shared_slot *slot, bool responded);
-void client_shared_leave(struct client_worker *w); /* call when the connection has ended, or will end */
-bool client_shared_tick(struct curvine *cv);       /* true: idle slots still hold pages */
+/* Abandons the shared memory; call it when the connection has ended, or will end. */
+void client_shared_leave(struct client_worker *w);
+bool client_shared_tick(struct curvine *cv); /* true: idle slots still hold pages */
 
 /* ---- client_task.c ---- */
 
@@ -206,9 +211,10 @@ uint32_t client_task_loops(struct curvine *cv); /* starts as many loops as the l
 /* Chooses a data loop, which the next client_task_start_at() must get. w: the task's worker, or NULL. */
 struct loop_choice client_task_place(struct curvine *cv, const struct client_worker *w);
 void client_task_start_at(struct curvine *cv, struct client_task *t, struct loop_choice at);
-/* Starts a task that ends inside run(). A thread that stands in for the control loop runs it, saving a wake-up. */
+/* Starts a task that ends inside run(). If another thread is doing the control loop's work just now, that thread
+ * runs the task, which saves a wake-up. */
 void client_task_start(struct curvine *cv, struct client_task *t);
-/* As client_task_start(), but the thread that waits for a request calls run(). */
+/* As client_task_start(), but posts nothing: the thread that waits for the request calls run(). */
 void client_task_leave(struct curvine *cv, struct client_task *t);
 void client_task_end(struct client_task *t);
 
@@ -218,9 +224,9 @@ struct client_link;
 
 struct rpc_client *client_connect(struct loop *loop, struct client_worker *w, const char *address,
                                   bool local); /* NULL: an error, which is logged */
-/* On the connection's loop. Pings after after_ms of silence, and closes the connection after a long silence. A worker
- * that is slow because of a disk or a store still responds to pings. One that does not is stopped, or its host is
- * gone. */
+/* Pings a worker after after_ms of silence, and closes the connection after a long silence. A worker that is slow
+ * because of a disk or a store still responds to pings. One that does not is stopped, or its host is gone. Call it
+ * on the connection's loop. */
 void client_probe(const struct client_worker *w, struct rpc_client *conn, struct rpc_call *ping, uint32_t after_ms);
 
 /* Finds or creates the link of a data loop to a worker. local: the link uses the worker's unix socket, and only for

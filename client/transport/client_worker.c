@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The workers of the cluster: their map (MSG workers), and a connection to each that is needed, by unix socket to a
+ * Keeps the map of the cluster's workers (MSG workers), and a connection to each that is needed, by unix socket to a
  * worker on this host if possible, otherwise by TCP. A worker that left the map loses its connections and its place in
  * the list. Only its struct stays, since open files and other threads may point at it.
  *
@@ -135,8 +135,8 @@ static void take_states(struct curvine *cv, const struct msg_workers_response *a
     }
 }
 
-/* Applies the workers' addresses; call this after take_states(). A new address ends the waiting calls, and they check
- * whether the worker is up. */
+/* Applies the workers' addresses. Call it after take_states(): a new address ends the waiting calls, which then
+ * check whether the worker is up. */
 static void take_addresses(struct curvine *cv, const struct msg_workers_response *a)
 {
     rec_for_each (worker, r, &a->workers) {
@@ -219,9 +219,9 @@ void client_map_refresh(struct curvine *cv)
 
 /* ---- connections ------------------------------------------------------------------------------------------------------- */
 
-/* Returns whether to use the worker's unix socket. Descriptors are valid only as long as the session that got them, so
- * without a session blocks are read by message. The socket of a worker that is down is not tried either: one way to
- * detect its return is enough. */
+/* Returns whether to use the worker's unix socket. Without a session we do not, since passed descriptors are valid
+ * only as long as the session that got them. Nor do we for a worker that is down and unreachable: trying TCP is
+ * enough to detect its return. */
 bool client_worker_is_local(struct client_worker *w)
 {
     uint64_t now = clock_ns();

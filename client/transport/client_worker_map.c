@@ -86,7 +86,8 @@ static unsigned rank_of(const void *map, unsigned at)
     return e->avoid ? RANK_LEAVING : RANK_SOUND;
 }
 
-/* Reading another replica costs no fetch from a store, so one recent failure is enough to rank a worker lower. */
+/* Returns a replica's rank; lower is better. One recent failure is enough to demote it, since reading another
+ * replica costs no fetch from a store. */
 static unsigned rank_of_replica(const struct client_worker_map *m, uint64_t id)
 {
     const struct client_map_entry *e = entry_of(m, id);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The entries of a directory, one by one, in the order of their names. One thread, not the loop. */
+/* Lets our programs iterate over the entries of a directory, in the order of their names. One thread uses a listing,
+ * and not the control loop. */
 #pragma once
 
 #include "client/curvine.h"
@@ -28,6 +29,6 @@ struct client_listing {
 int client_listing_next(struct client_listing *l);
 /* Requests the first page now, with at most `max` entries. The struct may be moved afterwards. */
 void client_listing_begin(struct client_listing *l, uint32_t max);
-/* How many entries have arrived that follow l->entry in its array. */
+/* Returns how many entries after l->entry have already arrived in the same page. */
 uint32_t client_listing_at_hand(const struct client_listing *l);
 void client_listing_fini(struct client_listing *l);

@@ -41,7 +41,7 @@ struct tree_walk {
     const struct curvine_attr *top; /* the attributes of the walk's start; NULL: its path is looked up */
     uint32_t page_max;              /* see client_listing.h */
     bool lists_ahead; /* with TREE_BY_PATH: each() will skip nothing, so small directories are listed together */
-    bool removes;     /* the walk removes the tree, so even a full master lists its directories */
+    bool removes;     /* the walk removes the tree, so even a master that is out of space lists its directories */
 };
 
 /* Call each() for path and everything below it; negative results of each() end the walk. What disappears meanwhile is
@@ -78,7 +78,8 @@ static inline int tree_walk(struct curvine *cv, const char *path, enum tree_orde
     return tree_walk_run(&(struct tree_walk){cv, NULL, order, depth_max, each, arg}, path, error_path, size);
 }
 
-/* CURVINE_REMOVE_CHECK, with masters of any release. Call it before removing several names. */
+/* Checks with CURVINE_REMOVE_CHECK whether a name may be removed, also with masters of older releases. Call it
+ * before removing several names. */
 int tree_check_removal(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t path_flags,
                        struct curvine_attr *ret);
 

@@ -33,7 +33,8 @@ static bool has_mode_fs(const struct rec_attachment *a)
     return a->mode == ATTACHMENT_FS && a->flags & ATTACHMENT_WRITEBACK;
 }
 
-/* A URL, and its hidden form for the attachments that the key does not reach. That form is made on first use. */
+/* A parsed URL. It also has a hidden form (url_hide()), made on first use, to compare with attachments that the key
+ * may not see. */
 struct parsed_url {
     const char *text;
     struct store_name plain, hidden;
@@ -53,7 +54,8 @@ static bool parse(struct text url, const char *endpoint, struct store_name *ret)
     return true;
 }
 
-/* The form of the URL to compare with `a`. A hidden attachment does not reveal its endpoint. NULL: no memory. */
+/* Returns the form of the URL to compare with the attachment `a`. An attachment that the key may not see does not
+ * reveal its endpoint. NULL: no memory. */
 static const struct store_name *form_for(struct parsed_url *u, const struct rec_attachment *a)
 {
     if (a->path.n)
@@ -77,7 +79,7 @@ static bool is_path(struct text key)
     return true;
 }
 
-/* The best attachment so far. */
+/* The attachment that matches a URL best so far. */
 struct choice {
     int route;
     struct store_name top;
@@ -85,12 +87,12 @@ struct choice {
     bool hidden, unsure, ambiguous; /* why an attachment in mode fs may prevent a clear choice */
 };
 
-static void consider(struct choice *c, const struct rec_attachment *a, const struct store_name *u)
+static void consider_attachment(struct choice *c, const struct rec_attachment *a, const struct store_name *u)
 {
     const int route = has_mode_fs(a) ? CURVINE_ROUTE_PATH : CURVINE_ROUTE_CACHE;
     struct store_name top;
     if (a->freeze.state || !store_name_of(a->uri, &a->params, &top) || !store_name_is_within(u, &top))
-        return; /* a URL means the present object, not a frozen one */
+        return; /* frozen attachments are skipped too, since a URL means the current object */
     const enum store_match match = store_compare(&top, u);
     c->hidden |= match != STORE_OTHER && !a->path.n;
     c->unsure |= match == STORE_UNSURE && has_mode_fs(a);
@@ -114,7 +116,7 @@ int url_route(const struct wire_list *attachments, const char *endpoint, const c
         const struct store_name *u = form_for(&parsed, &a);
         if (!u)
             return -ENOMEM;
-        consider(&c, &a, u);
+        consider_attachment(&c, &a, u);
     }
     if (c.hidden && c.route != CURVINE_ROUTE_PATH)
         return -CV_OUTSIDE_SUBTREE;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The handle for reading by URLs, and its thread, which fetches the attachments and detects the end of an outage. */
+/* Implements the handle for reading by URLs. Its thread fetches the list of attachments, and detects the end of an
+ * outage. */
 #include "client/urls/urls.h"
 
 #include <inttypes.h>
@@ -85,7 +86,8 @@ static int fetch_list(struct curvine_urls *u)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_response list;
     const uint64_t notices = u->notices;
-    int r = request_list(u->cv, OP_WITH_HIDDEN, &body, &list); /* programs of 0.4 read the saved list, too */
+    /* Without OP_KNOWS_FROZEN, since programs of 0.4 read the saved list too. */
+    int r = request_list(u->cv, OP_WITH_HIDDEN, &body, &list);
     if (r < 0)
         return r;
     urls_saved_update(&u->saved, &body);
@@ -100,9 +102,9 @@ static int fetch_list(struct curvine_urls *u)
     return 0;
 }
 
-/* Returns whether the list of attachments may be outdated. Without a lease we may have missed a notice. During an
- * outage the last list has to do. */
-static bool is_doubtful(const struct curvine_urls *u)
+/* Returns whether the list of attachments should be fetched again: after a notice, or without a lease, since we may
+ * have missed one. During an outage without a lease, the last list has to do. */
+static bool list_may_be_outdated(const struct curvine_urls *u)
 {
     const struct curvine *cv = u->cv;
     if (cv && clock_ns() < cv->notices.until_ns)
@@ -113,14 +115,15 @@ static bool is_doubtful(const struct curvine_urls *u)
 static int refresh_list(struct curvine_urls *u, bool always)
 {
     pthread_mutex_lock(&u->refreshing);
-    const int r = always || is_doubtful(u) ? fetch_list(u) : 0;
+    const int r = always || list_may_be_outdated(u) ? fetch_list(u) : 0;
     if (r < 0 && !u->watcher.stopping) /* note the outage before the next caller gets the lock, or it would wait too */
         urls_note_outage(u, r, "", 0);
     pthread_mutex_unlock(&u->refreshing);
     return r;
 }
 
-/* A notice without a stamp says that we have reconnected. No change needs to wait for that. */
+/* Wakes the thread that fetches the list, after a NOTICE_ALL. A notice without a sequence number only says that we
+ * have reconnected, so no change waits for that fetch. */
 static uint64_t on_notice(struct client_listener *l, const struct rec_notice *n)
 {
     struct curvine_urls *u = container_of(l, struct curvine_urls, listener);
@@ -250,7 +253,8 @@ void curvine_urls_close(struct curvine_urls *u)
     free(u);
 }
 
-/* Finds the route of a URL, under the lock. The store is used only where something says that the mode is not fs. */
+/* Decides whether a URL is read from the store, from the cache, or by its path. Call it under the lock. It chooses
+ * the store only if the cluster's list or fallback_urls says that the URL is not attached in mode fs. */
 static int find_route(struct curvine_urls *u, const char *endpoint, const char *url, struct curvine_place *ret)
 {
     const int route = u->knowledge ? url_route(&u->list.attachments, endpoint, url, ret) : CURVINE_ROUTE_STORE;
@@ -284,7 +288,7 @@ int curvine_urls_route_at(struct curvine_urls *u, const char *endpoint, const ch
     pthread_mutex_unlock(&u->lock);
     if (!tried)
         urls_note_outage(u, -CV_DEADLINE, "", 0);
-    else if (is_doubtful(u))
+    else if (list_may_be_outdated(u))
         (void)refresh_list(u, false);
     pthread_mutex_lock(&u->lock);
     const int r = find_route(u, endpoint, url, ret);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The private state behind curvine_urls.h.
+ * Declares the private state of a handle that reads cached objects by their store's URLs (curvine_urls.h).
  *
  *      urls_object.c   finds the file of an object, and reads it
  *      urls.c          the handle, and its thread: it connects, fetches the attachments, and finds the end of an outage
@@ -18,7 +18,7 @@
 /* How far a list of attachments can be trusted. */
 enum urls_knowledge {
     URLS_NOTHING,
-    URLS_EARLIER, /* the list was left by a process that has ended, and only says where not to use the store */
+    URLS_EARLIER, /* the list was saved by a process that has ended, so it only says where not to use the store */
     URLS_ALL,     /* the list is from the cluster, or from a process that still runs */
 };
 
@@ -42,10 +42,11 @@ struct curvine_urls {
     struct curvine *_Atomic cv; /* NULL until the handle has connected once */
     _Atomic int trouble;        /* the error for which the cluster is bypassed now; 0: none */
     _Atomic uint64_t fallbacks, mismatches;
-    _Atomic uint64_t *matches; /* hashes of files, each with the identity that it is known to have */
+    _Atomic uint64_t *matches; /* a cache of hashes of files and object identities that are known to match */
     size_t match_count;
 
-    /* A new attachment in mode fs sends NOTICE_ALL, and waits until we have fetched the list again. */
+    /* Receives the NOTICE_ALL that a new attachment in mode fs sends. That attachment waits until we have fetched
+     * the list again. */
     struct client_listener listener;
     _Atomic uint64_t notices; /* the notices so far. listener.finished has the count at which the list was requested */
     pthread_mutex_t refreshing;

@@ -20,7 +20,7 @@
 
 #define STEP_BYTES   (4u << 20) /* each part of this size has a deadline of its own */
 #define ATTR_DIRTY   16u        /* attr.flags: INODE_DIRTY */
-#define SETTLED_S    60 /* an object of this age is not replaced by one with the same time, whatever the clocks say */
+#define SETTLED_S    60 /* once an object is this old, no other with the same mtime replaces it, even with clock skew */
 #define MATCH_PROBES 8
 
 struct curvine_object {
@@ -34,7 +34,7 @@ struct curvine_object {
     _Atomic int refusal;               /* the error with which the cluster refused us; it outlasts a later outage */
     uint64_t ticket_version;           /* the version of a file that a ticket has opened; else 0 */
     struct curvine_request release;
-    uint32_t groups[]; /* the caller's groups, followed by the path and the tags */
+    uint32_t groups[]; /* the caller's groups, followed by the path and the ETags */
 };
 
 int curvine_object_open(struct curvine_urls *urls, const struct curvine_caller *caller, const char *path,
@@ -58,7 +58,7 @@ int curvine_object_open(struct curvine_urls *urls, const struct curvine_caller *
 
 /* ---- is this file the object? ---- */
 
-/* Takes the next tag from a list. Returns false at the end of the list. */
+/* Takes the next ETag or generation from a list. Returns false at the end of the list. */
 static bool next_tag(const char **tags, struct text *ret)
 {
     *tags += strspn(*tags, "\" ");
@@ -86,8 +86,8 @@ static _Atomic uint64_t *slot_of(struct curvine_urls *u, uint64_t hash)
     return &u->matches[hash % u->match_count];
 }
 
-/* Checks that the file is the object. fresh: the master has just queried the store. Without a tag that is required,
- * since two objects may have the same size and second.
+/* Checks that the cached file is the object that the connector has seen. fresh: the master has just queried the
+ * store. Without an ETag that is required, since two objects may have the same size and the same mtime in seconds.
  * Errors: -CV_STALE_IDENTITY it is another object; those of client_query(). */
 static int compare_identity(struct curvine_object *o, const struct curvine_attr *attr, bool fresh)
 {
@@ -177,7 +177,8 @@ static uint64_t salt_of(const struct curvine_object *o)
     return hash_bytes(hash_bytes(0, numbers, sizeof(numbers)), id->tags, strlen(id->tags));
 }
 
-/* An earlier open has made the ticket for the whole identity, or the leader has made it for one of the tags. */
+/* Opens the object's file by its ticket. An earlier open has made that for the whole identity, or the leader has
+ * made it for one of the ETags. */
 static int open_by_ticket(void *object)
 {
     struct curvine_object *o = object;
@@ -216,7 +217,7 @@ static int open_file(struct curvine_object *o)
         return 0;
     client_thread = (struct client_thread){.caller = &o->caller, .head_flags = OP_KNOWN};
     int r = open_if_same(o, OP_KNOWN);
-    if (r == -ENOENT) /* the master may then list the directory once for all its new files */
+    if (r == -ENOENT) /* not OP_FRESH yet, so the master may list the directory once for all its new files */
         r = open_if_same(o, 0);
     if (is_mismatch(r))
         r = open_if_same(o, OP_FRESH);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The attachments in a file of the user's cache directory, for processes that start during an outage. A process that has them from the
- * cluster keeps the file up to date, and shows that by a shared lock. A failure here is no error: later processes then know less.
+ * Saves the list of attachments in the user's cache directory, for processes that start during an outage. A process
+ * that has the list from the cluster keeps the file up to date, and shows that by a shared lock. A failure here is no
+ * error: later processes then know less.
  */
 #include <inttypes.h>
 #include <limits.h>
@@ -55,7 +56,7 @@ enum urls_knowledge urls_saved_init(struct urls_saved *s, const struct curvine_o
 }
 
 /* Takes the shared lock that marks the saved list as current. Returns false if the file has other content. */
-static bool hold(struct urls_saved *s, const struct buf *body)
+static bool lock_if_current(struct urls_saved *s, const struct buf *body)
 {
     struct buf found cleanup(buf_fini) = {0};
     const int old = s->fd;
@@ -70,11 +71,11 @@ static bool hold(struct urls_saved *s, const struct buf *body)
 
 void urls_saved_update(struct urls_saved *s, const struct buf *body)
 {
-    if (!s->path || hold(s, body))
+    if (!s->path || lock_if_current(s, body))
         return;
     if (file_replace(AT_FDCWD, s->path, &(struct file_content){body->p, body->n, 0600, .shared_dir = true}) < 0)
         (void)unlink(s->path);
-    (void)hold(s, body);
+    (void)lock_if_current(s, body);
 }
 
 void urls_saved_fini(struct urls_saved *s)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A barrier is a request that waits until earlier writes to an open file are committed. New writes wait for it.
+ * Orders truncations and similar requests after the writes to an open file. Such a request is a *barrier*: it waits
+ * until earlier writes are committed, and new writes wait for it.
  *
  *      drain -> commit -> the request itself -> the new layout, after a truncation
  *
@@ -33,7 +34,8 @@ bool client_barrier_hold(struct client_call *call)
     bool waits = !call->response && (truncates(q) || gives_privilege(call));
     if (!waits || (!truncates(q) && !client_inode_find(call->cv, q->inode)))
         return false;
-    /* The file need not be open yet: another thread may open and write it while the truncation waits at the leader. */
+    /* Create the inode even if the file is not open: another thread may open and write it while the truncation waits
+     * at the leader. */
     struct client_inode *in = client_inode_get(call->cv, q->inode);
     if (!in)
         return false;
@@ -53,7 +55,7 @@ void client_barriers_next(struct client_inode *in)
         if (list_entry(e, struct client_io, order)->started)
             return;
     if (client_inode_dirty(in)) {
-        if (in->writer->dirty_since_ns) /* 0: no master has responded, so the tick retries */
+        if (in->writer->dirty_since_ns) /* 0: the last commit reached no master, and the tick will retry it */
             client_commit_start(in, 0);
         return;
     }
@@ -78,7 +80,7 @@ void client_barrier_ended(struct client_call *call)
 /* Applies a truncation, which ends all grants. If l is NULL or has no block size, the layout is fetched again. */
 void client_truncated(struct client_inode *in, const struct curvine_attr *attr, const struct rec_layout *l)
 {
-    if (attr->size <= in->layout.size) /* the lost bytes lay beyond the new size */
+    if (attr->size <= in->layout.size) /* forget lost buffers, since their bytes lay beyond the new size */
         list_for_each (e, &in->open_files)
             list_entry(e, struct curvine_file, link)->gather_error = 0;
     in->overwrites.here += attr->size < client_size(in);
@@ -107,6 +109,6 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
     client_chunks_drop(in, 0, 0, UINT32_MAX);
     if (!l || !l->block_shift || client_layout_apply(in, l, false) < 0)
         client_layout_expire(in);
-    client_gather_drop(in, 0); /* only a CREATE truncates without waiting for gathered writes */
+    client_gather_drop(in, 0); /* buffered writes are obsolete; only a CREATE truncates without waiting for them */
     client_files_note(in);
 }

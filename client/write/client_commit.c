@@ -86,7 +86,8 @@ static void take_commit(struct commit *c, const struct msg_write_commit_response
     in->layout.allocated_bytes = a->attr.blocks * 512;
     in->layout.fresh_bytes -= in->layout.reported_bytes;
     pthread_rwlock_unlock(&in->lock);
-    in->coherent_version += in->coherent_version + 1 == a->attr.version; /* nobody wrote in between */
+    /* Advances only if no other client wrote in between. */
+    in->coherent_version += in->coherent_version + 1 == a->attr.version;
     in->layout.version = a->attr.version;
     if (in->pending.reopening) /* a replayed response may show later changes of others */
         in->writer->base = (struct rec_write_base){in->writer->base.next_version + 1};
@@ -126,11 +127,11 @@ static bool overtaken_by_grant(struct commit *c)
             return false;
         newer |= e->epoch != c->lengths[i].epoch;
     }
-    in->writer->commit_after_grant = !newer && in->pending.grant_call; /* the grant's response decides */
+    in->writer->commit_after_grant = !newer && in->pending.grant_call; /* retry when the grant in flight has ended */
     return newer || in->writer->commit_after_grant;
 }
 
-/* The master will never accept this commit. Drops its changes; the caller records the error. */
+/* Drops the changes of a commit that the master will never accept. The caller records the error. */
 static void commit_refused(struct commit *c, int result)
 {
     struct client_inode *in = c->in;
@@ -181,18 +182,19 @@ static void wake_committed(struct client_inode *in, int error, bool refused)
         client_commit_start(in, 0);
 }
 
-/* The master has to know whether the finalized version is still intact. */
+/* Makes our next overwrite announce itself to the master, which has to know whether the finalized version is still
+ * intact. */
 static void announce_next_overwrite(struct client_inode *in, uint64_t handle)
 {
     in->overwrites.ours = OVERWRITE_NO;
     in->overwrites.finalized |= is_delegation_handle(handle, in->inode);
 }
 
-/* The master has responded to a finalization. A refused one is not repeated. */
+/* Records that the master has responded to a finalization. Even a refused finalization is not repeated. */
 static void finalization_ended(struct commit *c, struct curvine_file *finalizer)
 {
     finalizer->finalization.reported = c->finalized;
-    announce_next_overwrite(c->in, c->handle); /* a grant may have overtaken the commit */
+    announce_next_overwrite(c->in, c->handle); /* again, since a grant may have overtaken the commit */
 }
 
 static void on_commit(struct client_master_call *m, int result)
@@ -205,7 +207,7 @@ static void on_commit(struct client_master_call *m, int result)
     in->pending.commit_call = NULL;
     struct curvine_file *finalizer = take(in->writer->finalizer);
     bool later = client_worker_error(result);                   /* no master: the next tick retries */
-    bool bad = result == -EBADF || result == -CV_SESSION_ENDED; /* repeating a commit is harmless */
+    bool bad = result == -EBADF || result == -CV_SESSION_ENDED; /* reopen and resend: repeating a commit is harmless */
     bool again = bad ? client_reopen_bad(in, c->handle) : result == -CV_STALE_EPOCH && overtaken_by_grant(c);
     if (again) {
         client_master_call_fini(m);
@@ -220,7 +222,7 @@ static void on_commit(struct client_master_call *m, int result)
         in->writer->reopen_tries = 0;
     if (result == 0 && c->closing)
         in->writer->closed_handle = c->closing;
-    if (c->bare) /* no data is at stake */
+    if (c->bare) /* the commit carried no data, so a refusal is ignored */
         result = later || in->cv->state == CLIENT_CLOSING ? result : 0;
     else if (result == 0)
         take_commit(c, &a);
@@ -234,7 +236,8 @@ static void on_commit(struct client_master_call *m, int result)
     free(c);
     wake_committed(in, result, result < 0 && !later);
     if (result < 0 && later && !list_empty(&in->writer->barriers) && in->cv->state != CLIENT_CLOSING)
-        in->writer->dirty_since_ns = 0; /* a barrier waits for the commit until its deadline */
+        /* The next tick retries, since a barrier waits for the commit until its deadline. */
+        in->writer->dirty_since_ns = 0;
     if (!later)
         client_pieces_send(in); /* a grant of a new epoch may have waited for this commit */
     in->ops->advance(in);

@@ -23,7 +23,7 @@ void client_holes_note(struct client_inode *in, struct client_extent *e, uint32_
     e->sent = max(e->sent, offset + n);
 }
 
-struct count {
+struct hole_count {
     struct rpc_call rpc;
     struct client_inode *in;
     uint32_t block;
@@ -33,7 +33,7 @@ struct count {
 
 static void on_count(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
-    struct count *x = container_of(call, struct count, rpc);
+    struct hole_count *x = container_of(call, struct hole_count, rpc);
     struct client_inode *in = x->in;
     struct client_extent *e = client_extent_find(in, x->block);
     struct msg_block_holes_response a;
@@ -49,7 +49,7 @@ static void on_count(struct rpc_call *call, int result, const struct rpc_frame *
     client_inode_unref(in);
 }
 
-static bool count_start(struct client_inode *in, const struct client_extent *e, struct count *x)
+static bool count_start(struct client_inode *in, const struct client_extent *e, struct hole_count *x)
 {
     struct client_worker *w = e->replica_count ? client_worker_find(in->cv, e->replicas[0]) : NULL;
     struct rpc_client *conn = w ? client_worker_conn(w, false) : NULL;
@@ -71,10 +71,10 @@ bool client_holes_count(struct client_inode *in, uint64_t closing,
         in->writer->count_next == UINT32_MAX ? NULL : client_extent_from(in, in->writer->count_next);
     for (; e && e < in->layout.extents + in->layout.extent_count && in->writer->counting < bound(client_counts); e++) {
         in->writer->count_next = e->block + 1;
-        struct count *x = e->recount ? calloc(1, sizeof(*x)) : NULL;
+        struct hole_count *x = e->recount ? calloc(1, sizeof(*x)) : NULL;
         if (!x)
             continue;
-        *x = (struct count){
+        *x = (struct hole_count){
             .in = in, .block = e->block, .version = e->version, .epoch = e->epoch, .closing = closing, .then = then};
         e->recount = false; /* a later write sets the flag again */
         if (!count_start(in, e, x))

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * FLUSH, FSYNC and RELEASE. Each first waits for the writes that were submitted before it.
+ * Runs FLUSH, FSYNC and RELEASE of an open file. Each first waits for the writes that were submitted before it.
  *
  *      FLUSH     drain -> commit -> a majority of the masters has the file's provisional changes
  *      FSYNC     drain -> block_sync at all workers with written data -> commit -> a majority of the masters has it
  *      RELEASE   drain -> commit that closes the handle -> the file's other operations end -> close, if no commit did
  *
  * A sync names the blocks that we wrote, and a worker that has less refuses. A truncation, an upload or a repair may
- * explain that. So the writes count as lost only if a fresh layout has the same epochs.
+ * explain the refusal. So the writes count as lost only if a fresh layout has the same epochs.
  *
  * Workers that do not confirm a sync are marked stale. If the master refuses that, since some block has no other
  * replica, they are retried until the deadline.
@@ -25,7 +25,8 @@
 
 #define SYNC_AGAIN_MS 50
 #define NAMED_MAX     16384 /* blocks in one block_sync message */
-/* The timeout of a stale mark is longer than a lease; the worker may be back before a master is. */
+/* The timeout of a request that marks replicas as stale. It is longer than a lease, but bounded, since the worker
+ * may be back before a master is. */
 #define MARK_MS 4000
 
 enum flush_state { FLUSH_DRAIN, FLUSH_SYNC, FLUSH_COMMIT, FLUSH_COMMITTED, FLUSH_DURABLE, FLUSH_CLOSE };
@@ -65,7 +66,7 @@ static void sync_finish(struct client_sync *y)
         all = false;
         if (io && !io->error)
             io->error = s->result;
-        if (s->result == -CV_WRITES_LOST && !y->ahead) { /* later writes belong to the new boot */
+        if (s->result == -CV_WRITES_LOST && !y->ahead) { /* no retry: later writes belong to the worker's new boot */
             client_error(in, s->result);
             continue;
         }
@@ -76,7 +77,8 @@ static void sync_finish(struct client_sync *y)
     for (uint32_t i = 0; !retried && i < in->layout.extent_count; i++) {
         struct client_extent *e = &in->layout.extents[i];
         e->syncing = 0;
-        e->synced_length = all ? e->synced_length : e->valid; /* a loss is reported once */
+        /* After a loss, accept the length, so that the loss is reported only once. */
+        e->synced_length = all ? e->synced_length : e->valid;
     }
     in->writer->inherited &= !all;
     free(y);
@@ -99,7 +101,8 @@ static void retry_sync(struct sync_call *s, uint32_t pause_ms)
 {
     struct curvine *cv = s->sync->in->cv;
     client_map_refresh(cv);
-    if (!s->sync->in->layout.lease_ms) /* a restored file has no layout, which says whether the master takes marks */
+    /* An inherited file has no layout yet, which says whether replicas may be marked stale. */
+    if (!s->sync->in->layout.lease_ms)
         client_layout_want(s->sync->in, 0, s->sync->deadline_ns);
     loop_timer_start(cv->loop, &s->timer, clock_ns() + pause_ms * NS_PER_MS);
 }
@@ -144,8 +147,8 @@ static bool mark_failed(struct client_sync *y)
     return r == 0 && workers.n && client_replicas_mark(in, &stale) == 0;
 }
 
-/* Returns whether the failed workers may be marked stale. Lost writes are excused only if we can name their blocks to
- * the master, and another replica may have taken them. */
+/* Returns whether the workers whose sync failed may be marked stale. If a worker has lost writes, we must be able to
+ * name their blocks to the master, and another replica must be able to have them. */
 static bool may_mark(const struct client_sync *y)
 {
     const struct client_inode *in = y->in;
@@ -161,8 +164,9 @@ static void sync_ended(struct client_sync *y)
         sync_finish(y);
 }
 
-/* The worker has less data than we named. Returns whether the sync is repeated with a fresh layout. */
-static bool doubts_refusal(struct sync_call *s)
+/* Handles a worker's refusal that it has less data than the sync named. Returns true if the sync is repeated with a
+ * fresh layout. That is done once for the same epochs. */
+static bool retry_with_fresh_layout(struct sync_call *s)
 {
     struct client_inode *in = s->sync->in;
     if (s->refused == s->named || !may_retry_sync(s, -CV_BUSY))
@@ -180,7 +184,7 @@ static void on_sync(struct rpc_call *call, int result, const struct rpc_frame *f
     const struct client_sync *y = s->sync;
     loop_timer_stop(y->in->cv->loop, &s->timer);
     result = result == -CV_CANCELLED ? -CV_UNREACHABLE : result; /* on_sync_timer() cancelled it */
-    if (result == -ENODATA && doubts_refusal(s))
+    if (result == -ENODATA && retry_with_fresh_layout(s))
         return;
     result = result == -ENODATA ? -CV_WRITES_LOST : result;
     if (result == 0 && f && s->more) {
@@ -206,13 +210,13 @@ static void on_sync_timer(struct loop_timer *timer)
         loop_timer_start(cv->loop, &s->timer, clock_ns() + CLIENT_WATCH_MS * NS_PER_MS);
 }
 
-/* Returns whether the sync may skip this worker. Data of earlier writers does not hold up an fsync once the cluster has
- * given its worker up. */
-static bool is_excused(const struct sync_call *s, const struct client_worker *w)
+/* Returns whether the sync may skip this worker. A worker that has only data of earlier writers is skipped once the
+ * cluster has given it up. */
+static bool may_skip_worker(const struct sync_call *s, const struct client_worker *w)
 {
     if (s->why == UNSYNCED_OURS)
         return false;
-    if (!w) /* the worker was removed, or our map is too old */
+    if (!w) /* skip it only if a fresh map confirms that the worker was removed */
         return s->sync->in->cv->content->map_of_ns >= s->sync->began_ns;
     return !w->in || (s->why == UNSYNCED_PERHAPS && !w->up);
 }
@@ -242,7 +246,7 @@ static void sync_send(struct sync_call *s)
 {
     struct client_inode *in = s->sync->in;
     struct client_worker *w = client_worker_find(in->cv, s->worker);
-    if (is_excused(s, w))
+    if (may_skip_worker(s, w))
         return on_sync(&s->rpc, 0, NULL);
     struct rpc_client *conn = w ? client_worker_conn(w, false) : NULL;
     if (!conn)
@@ -261,7 +265,8 @@ static void sync_send(struct sync_call *s)
     s->sent_ns = clock_ns();
     if (m.replicated) {
         loop_timer_start(in->cv->loop, &s->timer, s->sent_ns + CLIENT_WATCH_MS * NS_PER_MS);
-        until_ns -= (until_ns - min(until_ns, s->sent_ns)) / 4; /* a disk that hangs leaves time for the mark */
+        /* Keep a quarter of the time to mark the replica stale if its disk hangs. */
+        until_ns -= (until_ns - min(until_ns, s->sent_ns)) / 4;
     }
     rpc_client_call(conn, &s->rpc, MSG_block_sync, msg_block_sync_desc(), &m, until_ns);
 }
@@ -274,8 +279,9 @@ static unsigned count_unsynced(const struct client_inode *in)
     return n;
 }
 
-/* Marks all workers as unsynced: that costs less than fetching the whole layout of a large file. */
-static int touch_unknown(struct client_inode *in)
+/* Marks all workers as unsynced if we do not know which have the file's blocks. That costs less than fetching the
+ * whole layout of a large file. */
+static int mark_all_workers_unsynced(struct client_inode *in)
 {
     const struct client_content *c = in->cv->content;
     int r = 0;
@@ -327,7 +333,7 @@ static void sync_send_all(struct client_sync *y)
 
 static void sync_start(struct client_io *io)
 {
-    io->sync = touch_unknown(io->inode) < 0 ? NULL : sync_new(io->inode, io->deadline_ns);
+    io->sync = mark_all_workers_unsynced(io->inode) < 0 ? NULL : sync_new(io->inode, io->deadline_ns);
     if (!io->sync) {
         io->error = -ENOMEM;
         return flush_advance(io);
@@ -381,7 +387,8 @@ static void on_durable(struct client_master_call *m, int result)
     client_inode_unref(in);
 }
 
-/* Waits until a majority has all of this file, its name included. The master may have acknowledged it earlier. */
+/* Makes io wait until a majority of masters has all changes of this file, its name included. The leader may have
+ * acknowledged them before that. */
 static void wait_durable(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -481,7 +488,7 @@ static void flush_end(struct client_io *io)
     if (changed && !result)
         client_files_note(in);
     client_io_finish(io, result);
-    if (changed && result) /* an error counts as reported only when the kernel has it */
+    if (changed && result) /* record the error as reported only after the kernel has got it */
         client_files_note(in);
     client_inode_unref(in);
 }
@@ -502,7 +509,8 @@ static void on_unused(struct loop_job *job)
     flush_advance(container_of(job, struct client_io, job));
 }
 
-/* RELEASE waits for the file's other operations even after its deadline, because they still use the file. */
+/* Returns whether a RELEASE has to wait for the file's other operations. It waits even after its deadline, because
+ * they still use the file. */
 static bool awaits_users(struct client_io *io)
 {
     struct curvine_file *f = io->request->file;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Gathers writes at the end of a file. They are copied and acknowledged at once, and go to the workers in buffers of 1
- * MiB: when a buffer is full, when anything else needs the file, or with the tick. So a stream does not wait for each
- * write, and a small file travels in one piece. A write stays in its buffer for up to 0.2 s, or up to 0.7 s with very
- * many open files.
+ * Buffers ("gathers") writes at the end of a file. They are copied and acknowledged at once, and go to the workers in
+ * buffers of 1 MiB: when a buffer is full, when anything else needs the file, or with the periodic tick. So a stream
+ * does not wait for each write, and a small file travels in one message. A write stays in its buffer for up to 0.2 s,
+ * or up to 0.7 s with very many open files.
  *
  * This risks nothing in a crash: bytes beyond the committed size are lost then, whether a worker has them or not.
  * Several buffers are in flight, but they count in order (client_stream.c), so a committed size never covers a gap. A
@@ -45,18 +45,19 @@ struct buffer {
     bool closed, sending, dropped, cancelled;
 };
 
-/* The copying of one write. A buffer ends at a multiple of its size, so a write may reach into a second one. */
+/* The job that copies one write into its buffers. A buffer ends at a multiple of its size, so a write may reach into
+ * a second one. */
 struct client_fill {
     struct client_task task;
     struct client_io *io; /* the write that waits for the copy, or NULL */
     void (*taken)(struct client_io *io);
     const char *from;
     unsigned count;
-    struct stretch {
+    struct copy_range {
         struct buffer *buffer;
         uint8_t *to;
         uint32_t n, crc;
-        bool sums; /* crc is the checksum of the buffer so far */
+        bool sums; /* keep computing `crc`, which covers all of the buffer so far */
     } stretches[2];
 };
 
@@ -209,7 +210,8 @@ static void on_deadline(struct loop_timer *timer)
     client_pieces_cancel(io);
 }
 
-/* A buffer's timeout starts when it becomes the first. */
+/* Restarts the deadlines of all buffers, and the timer of the first. A buffer's timeout counts from when it becomes
+ * the first. */
 static void start_deadline(struct client_inode *in)
 {
     struct client_gather *g = &in->writer->gather;
@@ -222,7 +224,8 @@ static void start_deadline(struct client_inode *in)
     loop_timer_start(in->cv->loop, &first_buffer(g)->io.timer, first_buffer(g)->io.deadline_ns);
 }
 
-/* Sends the buffers behind the first, each as one piece. Without memory, a buffer waits until it is the first. */
+/* Sends the full buffers behind the first one, each in one message. If memory runs out, a buffer waits until it is
+ * the first. */
 static void send_followers(struct client_inode *in)
 {
     if (!in->layout.extent_count || client_block_bytes(in) < BUFFER_BYTES)
@@ -276,7 +279,7 @@ void client_gather_push(struct client_inode *in)
     client_gather_send(in);
 }
 
-static void note_complete(struct client_gather *g)
+static void note_if_whole_file(struct client_gather *g)
 {
     first_buffer(g)->io.whole = g->count == 1 && first_buffer(g)->start == 0;
 }
@@ -286,7 +289,7 @@ void client_gather_flush(struct client_io *io)
     struct client_gather *g = &io->inode->writer->gather;
     if (g->file == io->request->file) {
         g->last_try |= io->request->op == CURVINE_RELEASE;
-        note_complete(g);
+        note_if_whole_file(g);
     }
     client_gather_push(io->inode);
 }
@@ -295,7 +298,7 @@ void client_gather_expect_close(struct client_inode *in)
 {
     if (!in || in->writer->gather.failed || in->pending.gathered_end <= INLINE_MAX)
         return;
-    note_complete(&in->writer->gather);
+    note_if_whole_file(&in->writer->gather);
     client_gather_push(in);
 }
 
@@ -317,7 +320,8 @@ void client_gather_tick(struct client_inode *in, uint64_t now_ns)
 
 /* ---- accepting writes ---- */
 
-/* A write is gathered only if nobody else writes the file or waits for the bytes, and it leaves no gap. */
+/* Returns whether a write may be buffered. Above all, nobody else may write the file or wait for the bytes, and the
+ * write must leave no gap. */
 static bool may_gather(const struct client_io *io)
 {
     const struct client_inode *in = io->inode;
@@ -362,7 +366,8 @@ static bool buffer_reserve(struct client_content *c, struct buffer *b, uint64_t 
     return true;
 }
 
-/* The worker that will probably get the buffer, if it shares memory with us. A small file is not worth a slot. */
+/* Returns the worker that will probably get the buffer, if it shares memory with us; else NULL. A small file is not
+ * worth shared memory. */
 static struct client_worker *sharing_worker(struct client_inode *in, uint64_t start, bool large)
 {
     const struct client_extent *e = start ? client_extent_find(in, (uint32_t)((start - 1) >> in->layout.shift)) : NULL;
@@ -371,8 +376,8 @@ static struct client_worker *sharing_worker(struct client_inode *in, uint64_t st
     return w && w->shared ? w : NULL;
 }
 
-/* A stream to a worker of this host is gathered in memory shared with that worker, which saves a copy. A large write
- * that finds no free slot is not gathered: it would only wait for a slot in other memory. */
+/* Finds memory for a new buffer. For a worker on this host that is a slot of shared memory, which saves a copy. If
+ * no slot is free, a large write is not buffered: it would only wait for a slot in other memory. */
 static bool find_memory(struct client_inode *in, struct buffer *b, uint64_t end)
 {
     struct client_content *c = in->cv->content;
@@ -398,7 +403,7 @@ static struct buffer *buffer_new(struct client_inode *in, uint64_t start, uint64
     return NULL;
 }
 
-/* The buffer takes io's place in the order of writes. */
+/* Initializes a new buffer, and inserts it at io's place in the inode's order of writes. */
 static void buffer_link(struct buffer *b, struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -423,13 +428,13 @@ static void buffer_link(struct buffer *b, struct client_io *io)
     client_inode_ref(in);
 }
 
-static void add_stretch(struct client_fill *f, struct client_io *io, struct buffer *b, uint64_t end)
+static void add_copy_range(struct client_fill *f, struct client_io *io, struct buffer *b, uint64_t end)
 {
     if (!b->io.inode)
         buffer_link(b, io);
     const uint32_t at = (uint32_t)(b->io.end - b->start);
     f->stretches[f->count++] =
-        (struct stretch){b, b->data + at, (uint32_t)(end - b->io.end), b->io.crc, b->io.crc_bytes == at};
+        (struct copy_range){b, b->data + at, (uint32_t)(end - b->io.end), b->io.crc, b->io.crc_bytes == at};
     b->fills++;
     b->io.end = end;
     b->closed = end % BUFFER_BYTES == 0;
@@ -451,9 +456,9 @@ static bool find_buffers(struct client_io *io, struct client_fill *f)
             free_memory(in->cv, b);
         return false;
     }
-    add_stretch(f, io, b, boundary);
+    add_copy_range(f, io, b, boundary);
     if (second)
-        add_stretch(f, io, second, io->end);
+        add_copy_range(f, io, second, io->end);
     return true;
 }
 
@@ -462,7 +467,7 @@ static bool find_buffers(struct client_io *io, struct client_fill *f)
 /* Copies a write's data into its buffers. Any thread. */
 static void fill_copy(struct client_fill *f)
 {
-    for (struct stretch *s = f->stretches; s < f->stretches + f->count; f->from += s->n, s++)
+    for (struct copy_range *s = f->stretches; s < f->stretches + f->count; f->from += s->n, s++)
         if (s->sums)
             s->crc = crc32c_copy(s->crc, s->to, f->from, s->n);
         else
@@ -471,7 +476,7 @@ static void fill_copy(struct client_fill *f)
 
 static void fill_end(const struct client_fill *f)
 {
-    for (const struct stretch *s = f->stretches; s < f->stretches + f->count; s++) {
+    for (const struct copy_range *s = f->stretches; s < f->stretches + f->count; s++) {
         struct buffer *b = s->buffer;
         if (s->sums) {
             b->io.crc = s->crc;
@@ -532,7 +537,8 @@ bool client_gather_takes(struct client_io *io, void (*taken)(struct client_io *i
         return true;
     }
     *f = fill;
-    /* A write's response may wait for the first buffer, so that buffer must not wait for the write's caller. */
+    /* Let the caller's thread copy the data after its response, if that cannot deadlock. The response may wait for
+     * the first buffer, so that buffer must not wait for this copy. */
     if (io->caller_copies &&
         (in->writer->gather.count <= client_gather_depth(in) || !first_buffer(&in->writer->gather)->fills)) {
         io->fill = f;

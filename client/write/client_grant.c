@@ -7,8 +7,8 @@
 
 #define GRANT_AHEAD 4 /* the most blocks that a sequential writer requests at a time */
 
-/* Carries unsynced writes over to a new grant. If the grant directly follows our version, no copy came between, so an
- * fsync may name our writes by the new version. */
+/* Carries unsynced writes over to a new grant. If the grant directly follows our epoch, no block copy came in
+ * between, so an fsync may name our writes by the new version. */
 static void carry_unsynced(struct client_extent *e, const struct rec_extent *r)
 {
     if (!e || !r->before || r->before != e->epoch)
@@ -35,7 +35,8 @@ int client_grant_take(struct client_inode *in, const struct msg_write_grant_resp
         bool ours = old && old->ours && !client_extent_taken(in, old, &e, true);
         uint32_t written = ours ? old->valid : 0;
         uint64_t min_epoch = written ? old->min_epoch : 0;
-        /* Otherwise another client has truncated the block in between. */
+        /* Our data carries over only if the block still has its committed length. A shorter block was truncated by
+         * another client. */
         bool carried = ours && e.valid_length >= old->committed;
         if (r == 0)
             r = client_extent_put(in, &e, true);
@@ -75,8 +76,8 @@ static bool has_piece_in_flight(const struct client_inode *in, uint32_t block)
     return false;
 }
 
-/* A sequential writer requests more blocks at a time, but none that it is already writing: a new epoch would start from
- * the committed length. */
+/* Returns how many blocks a grant requests. A sequential writer requests several, but none that it is already
+ * writing: a new epoch would start from the committed length. */
 static uint32_t blocks_to_request(const struct client_inode *in, uint32_t block)
 {
     uint32_t most =
@@ -89,9 +90,9 @@ static uint32_t blocks_to_request(const struct client_inode *in, uint32_t block)
     return most;
 }
 
-/* Requests a grant for a block. A block moves only when its old worker can no longer acknowledge anything, so the
- * request waits for the block's pieces in flight. A grant for overwriting or renewing waits likewise, since it may
- * bring a new epoch. */
+/* Requests a grant for a block. A grant that moves the block to another worker waits for the block's writes in
+ * flight, so that the old worker acknowledges nothing afterwards. A grant for overwriting or renewing waits
+ * likewise, since it may bring a new epoch. */
 void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites, uint64_t deadline_ns,
                        void (*done)(struct client_master_call *m, int result))
 {
@@ -131,6 +132,7 @@ void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites,
     m->q.offset = in->writer->grant_handle;
     client_head(in, &q.head);
     client_master_call(in->cv, m, MSG_write_grant, true, false, msg_write_grant_desc(), &q, deadline_ns, done);
-    /* The call has rounded its deadline up. That is no progress, for which the writes would get more time. */
+    /* Remember the deadline as the call has rounded it up. A later deadline would count as progress, and give the
+     * writes more time. */
     in->writer->grant_deadline_ns = call_of(&m->q)->lead.deadline_ns;
 }

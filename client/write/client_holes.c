@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ALLOCATE (fallocate), and SEEK to data or holes.
+ * Runs ALLOCATE (fallocate) and SEEK (to the next data or hole) on an open file.
  *
- * ALLOCATE is a write without data: pieces of up to a block go to the replicas under the same grants, in order with
- * writes that overlap them. Small files have their content at the master, where nothing is to be allocated.
+ * ALLOCATE is a write without data: requests for up to a block each go to the replicas under the same grants, in order
+ * with writes that overlap them. Small files have their content at the master, where nothing is to be allocated.
  *
  * SEEK uses the layout: a block nobody wrote is a hole, one without holes is data. The worker is queried only about a
  * block that has both. When in doubt the response is "data", so that nobody misses content.
@@ -72,7 +72,7 @@ static bool allocate_begin(struct client_io *io)
         in->pending.size_next = max(in->pending.size_next, io->end);
     if (how == BLOCK_PUNCH && !in->layout.extent_count && !in->layout.next_known)
         io->end = min(io->end, (uint64_t)in->layout.size); /* nothing is allocated beyond the size */
-    if (how == BLOCK_ALLOCATE) /* bytes that the under file system has need no space in the cache */
+    if (how == BLOCK_ALLOCATE)                             /* bytes that the store has need no space in the cache */
         io->position = max(io->position, in->layout.base_bytes);
     if (io->end <= io->position)
         io->position = io->end;
@@ -113,7 +113,8 @@ static bool allocate_next(struct client_io *io)
     return true;
 }
 
-/* After running out of space, makes io punch what it allocated beyond the file's end, where no data can be lost. */
+/* Undoes an ALLOCATE that ran out of space: io now punches what it allocated beyond the file's end, where no data
+ * can be lost. Returns whether the undo begins. */
 static bool allocate_undo(struct client_io *io)
 {
     uint64_t from = max(io->request->offset, (uint64_t)io->inode->layout.size);
@@ -166,7 +167,7 @@ struct space_check {
     struct client_io *io;
 };
 
-static bool may_spill(const struct client_io *io)
+static bool may_upload_for_space(const struct client_io *io)
 {
     return io->request->file->saves.flags & ATTR_PUBLISHES && space_of(io) == BLOCK_ALLOCATE;
 }
@@ -181,8 +182,8 @@ static void on_statfs(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(x);
     io->outstanding--;
-    io->unreserved =
-        result == 0 && io->request->size > a.free_bytes && a.free_bytes >= WRITEBACK_LARGE_BYTES && may_spill(io);
+    io->unreserved = result == 0 && io->request->size > a.free_bytes && a.free_bytes >= WRITEBACK_LARGE_BYTES &&
+                     may_upload_for_space(io);
     if (result == 0 && a.total_bytes && io->request->size > a.total_bytes && !io->unreserved)
         io->error = -CV_NO_SPACE;
     client_write_begin(io, allocate_advance);
@@ -204,7 +205,7 @@ void client_allocate(struct client_io *io)
         return;
     }
     struct space_check *x =
-        q->size > client_block_bytes(io->inode) / (may_spill(io) ? 4 : 1) && how != CURVINE_PUNCH_HOLE
+        q->size > client_block_bytes(io->inode) / (may_upload_for_space(io) ? 4 : 1) && how != CURVINE_PUNCH_HOLE
             ? calloc(1, sizeof(*x))
             : NULL;
     if (!x) {
@@ -231,7 +232,8 @@ static void seek_end(struct client_io *io, int result, uint64_t offset)
     client_state_finish(io, result);
 }
 
-/* [io->position, end) is data or a hole. Ends the SEEK and returns true if it wants that kind, or else skips it. */
+/* Handles a range [io->position, end) that is all data or all hole. If the SEEK wants that kind, ends it and returns
+ * true. Otherwise skips the range. */
 static bool seek_found(struct client_io *io, bool data, uint64_t end)
 {
     bool wanted = data == (io->request->flags == CURVINE_SEEK_DATA);
@@ -294,7 +296,7 @@ static bool query_worker(struct client_io *io, const struct client_extent *e)
 }
 
 /* Examines the range at io->position. True: the SEEK has ended, or waits for a worker. */
-static bool seek_probe(struct client_io *io)
+static bool seek_examine_range(struct client_io *io)
 {
     struct client_inode *in = io->inode;
     uint64_t at = io->position;
@@ -321,7 +323,7 @@ static void seek_advance(struct client_io *io)
     struct client_inode *in = io->inode;
     if (io->expired && !io->error)
         io->error = -CV_DEADLINE;
-    /* An expired layout may have a wrong size. */
+    /* Do not trust the size of an expired layout: enter the loop, which fetches a new one. */
     while (!io->error && (io->position < in->layout.size || !in->layout.until_ns)) {
         uint32_t block = (uint32_t)(io->position >> in->layout.shift);
         if (!client_map_ready(io->cv)) {
@@ -333,7 +335,7 @@ static void seek_advance(struct client_io *io)
             client_io_wait(io, &in->layout.waiting, seek_advance);
             return;
         }
-        if (seek_probe(io))
+        if (seek_examine_range(io))
             return;
     }
     seek_end(io, io->error ? io->error : io->request->offset >= in->layout.size ? -ENXIO : 0, in->layout.size);

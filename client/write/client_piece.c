@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Splits writes into pieces, and sends each to all replicas of its block under a grant:
+ * Sends written data to the workers. It splits each write into pieces of one message each, and sends every piece to all
+ * replicas of its block, under a grant:
  *
  *      NEW --granted, fits, nothing overlapping before it--> SENT --all replicas have it--> gone
  *       ^                                                     | stale epoch: a new grant, once
@@ -10,14 +11,14 @@
  * data (client_holes.c). If a worker is gone or full and the block is still empty, the next grant moves the block.
  *
  * A piece carries the length that was acknowledged when it was sent, so the worker can tell a lost block from a new
- * one. That is why the first piece of a block goes alone: a delayed one would create the block anew after a volume has
- * failed with the others. A worker discards what lies beyond that length at the first contact under a new epoch. So a
- * piece that is acknowledged only after we have that epoch is sent again.
+ * one. That is why the first piece of a block goes alone: if a volume failed after taking the later pieces, a delayed
+ * first piece would create the block anew. A worker discards what lies beyond that length at the first contact under a
+ * new epoch. So a piece that is acknowledged only after we have that epoch is sent again.
  *
  * A replica that fails while another has the piece is marked stale, and the piece is sent again to the remaining ones.
- * Replicas differ while a piece is in flight, and permanently if we die then. That is invisible beyond the committed
- * length. Below it the master has to know first: a grant says that we overwrite, and a commit says that it covers a
- * piece that has not succeeded.
+ * Replicas differ while a piece is in flight, and permanently if we die then. Beyond the committed length, nobody sees
+ * the difference. Below that length, the master has to know of it first: a grant says that we overwrite, and a commit
+ * says that it covers a piece that has not succeeded.
  *
  * A write that got no response may still reach its worker, even after it was sent again. That does harm only if the
  * same bytes change later. So the next overwrite first commits the block's length, and then waits for a new epoch,
@@ -38,11 +39,11 @@
 #include "base/error.h"
 #include "client/write/client_piece.h"
 
-#define FULL_TRIES   2 /* other workers that a piece tries when one is full */
-#define MARK_TRIES   8 /* stale marks that one piece may request */
+#define FULL_TRIES   2 /* how many other workers a piece tries after a full one */
+#define MARK_TRIES   8 /* how often one piece may ask the master to mark replicas as stale */
 #define PAUSE_MIN_MS 10
 #define PAUSE_MAX_MS 500
-#define SLOW_MS      2000 /* after a piece has expired in flight, pieces go one at a time for this long */
+#define SLOW_MS      2000 /* after a write has outlived its lease in flight, pieces go one at a time for this long */
 
 /* ---- grants ------------------------------------------------------------------------------------------------------------- */
 
@@ -52,7 +53,8 @@ static void piece_end(struct client_piece *p, int result);
  * retry. */
 static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t count, int result)
 {
-    bool has_converted = false; /* ending a conversion may start the next, which requests its own grant */
+    /* End only one move of inline content: ending it may start the next, which requests its own grant. */
+    bool has_converted = false;
     for (bool again = true; again;) {
         again = false;
         list_for_each (e, &in->writer->pieces) {
@@ -70,7 +72,8 @@ static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t cou
     }
 }
 
-/* No worker takes data now. The pieces pause, and request the grant again until their deadline. */
+/* Pauses the pieces whose grant was refused because no worker takes data now. They request the grant again until
+ * their deadline. */
 static void pause_ungranted(struct client_inode *in, uint32_t first, uint32_t count, int why)
 {
     list_for_each (e, &in->writer->pieces) {
@@ -84,12 +87,13 @@ static void pause_ungranted(struct client_inode *in, uint32_t first, uint32_t co
     }
 }
 
-/* Returns whether the piece waits for uploads to free space. Its last try comes before the deadline, so that the write
- * ends with its cause. */
+/* Returns whether a piece that found no space keeps waiting for uploads to free some. It stops shortly before its
+ * deadline, so that the write fails for lack of space and not with a timeout. */
 static bool awaits_uploads(struct client_piece *p)
 {
     p->full_ns = p->full_ns ?: clock_ns();
-    bool may_spill = p->io && (!p->how || p->how == BLOCK_PUNCH); /* an upload would release the allocated space */
+    /* Not for an allocation, since an upload would release the allocated space. */
+    bool may_spill = p->io && (!p->how || p->how == BLOCK_PUNCH);
     return client_space_awaits_uploads(p->in, p->full_ns, may_spill) &&
            clock_ns() + 2 * PAUSE_MAX_MS * NS_PER_MS < p->deadline_ns;
 }
@@ -112,8 +116,8 @@ static void on_grant(struct client_master_call *m, int result)
     struct msg_write_grant_response a;
     if (result == 0)
         result = msg_write_grant_response_decode(m->response.p, m->response.n, &a);
-    /* Another host has written where our gathered bytes belong. A new leader or session does not know that we had lost
-     * the write lease. */
+    /* Fail if another host has written where our buffered bytes belong. The master may grant the block all the same,
+     * since a new leader or session does not know that we had lost the write lease. */
     if (result == 0 && in->writer->gather.count && a.attr.size > in->layout.size)
         result = -CV_STALE_EPOCH;
     if (result == 0)
@@ -123,7 +127,8 @@ static void on_grant(struct client_master_call *m, int result)
     if (in->overwrites.ours == OVERWRITE_REQUESTED)
         in->overwrites.ours = result == 0 ? OVERWRITE_ALLOWED : OVERWRITE_NO;
     struct client_extent *renewed = client_extent_find(in, in->pending.grant_first);
-    if (result == 0 && renewed && in->writer->grant_renews) { /* an older master keeps the epoch */
+    /* Cleared even if the epoch is the same, since an older master does not renew it. */
+    if (result == 0 && renewed && in->writer->grant_renews) {
         renewed->renews = false;
         renewed->late = 0;
     }
@@ -195,7 +200,8 @@ static uint64_t start_of(const struct client_piece *p)
     return ((uint64_t)p->block << p->in->layout.shift) + p->offset;
 }
 
-/* p is acknowledged. Raises the size up to the first piece of its write that is unfinished or has failed. */
+/* Raises the file's size after p was acknowledged, but only up to the first piece of p's write that is unfinished or
+ * has failed. */
 static void raise_size(const struct client_piece *p)
 {
     struct client_io *io = p->io;
@@ -270,7 +276,7 @@ static void piece_end(struct client_piece *p, int result)
     client_inode_unref(in);
 }
 
-/* Some replicas have the piece. Cancels the transfers to those that stay silent. */
+/* Cancels a piece's transfers to replicas that stay silent. It runs periodically once some replica has the piece. */
 static void watch_piece(struct client_piece *p)
 {
     for (struct piece_send *s = p->sends; s < p->sends + p->send_count; s++)
@@ -316,8 +322,9 @@ static void on_marked(struct client_inode *in, bool refused, void *user)
         e->granted = false;
 }
 
-/* Some replicas have the piece and others have failed. Marks the failed ones stale, and returns whether the piece is to
- * be sent again. An empty block first tries to move, and a worker that is only busy gets some time. */
+/* Marks the replicas that failed a piece as stale, if another replica has it. Returns whether the piece is to be
+ * sent again. Before that, an empty block tries to move to other workers, and a worker that is only busy gets some
+ * time. */
 static bool drops_failed_replicas(struct client_piece *p, const struct client_extent *e)
 {
     struct client_inode *in = p->in;
@@ -345,8 +352,9 @@ static bool drops_failed_replicas(struct client_piece *p, const struct client_ex
     return client_replicas_mark_block(in, p->block, stale) == 0;
 }
 
-/* Resends the piece under the same grant, because a worker that fetches the old content does so for that grant. The
- * first -ETIME gives us the worker's clock. Later ones mean that the queue on a slow link is longer than a lease. */
+/* Resends a piece after -ETIME or -CV_STORE_WORKS. It keeps its grant, because a worker that fetches the block's old
+ * content does so for that grant. The first -ETIME only gives us the worker's clock. A second one means that the
+ * queue on a slow link is longer than a lease, so we slow down. */
 static void send_again(struct client_piece *p)
 {
     struct client_inode *in = p->in;
@@ -365,8 +373,8 @@ static void send_again(struct client_piece *p)
     client_inode_unref(in);
 }
 
-/* All replicas have responded or failed. Ends the piece, or sends it again. */
-static void piece_settle(struct client_piece *p)
+/* Ends a piece, or sends it again, once all its replicas have responded or failed. */
+static void piece_end_or_resend(struct client_piece *p)
 {
     struct client_inode *in = p->in;
     struct client_extent *e = client_extent_find(in, p->block);
@@ -384,7 +392,8 @@ static void piece_settle(struct client_piece *p)
         if (same)
             e->granted = false;
         p->result = 0;
-        if (p->refused) { /* another client writes this block too, and each takes the other's grant */
+        /* Refused again, so pause: another client writes this block too, and each takes the other's grant. */
+        if (p->refused) {
             p->refused = p->epoch;
             pause_piece(p);
         } else {
@@ -394,7 +403,7 @@ static void piece_settle(struct client_piece *p)
         }
     } else if ((client_worker_error(p->result) || (p->result == -CV_NO_SPACE && p->avoid)) &&
                clock_ns() < p->deadline_ns && in->cv->state != CLIENT_CLOSING && !(p->io && p->io->error)) {
-        if (same) { /* the next grant may name other workers */
+        if (same) { /* request a new grant, which may name other workers */
             e->granted = false;
             e->avoid = p->avoid ?: e->avoid;
         }
@@ -406,7 +415,7 @@ static void piece_settle(struct client_piece *p)
     }
 }
 
-static void settle_arrived(struct client_inode *in)
+static void end_arrived_pieces(struct client_inode *in)
 {
     while (!list_empty(&in->writer->pieces)) {
         struct client_piece *p = list_entry(in->writer->pieces.next, struct client_piece, link);
@@ -414,9 +423,9 @@ static void settle_arrived(struct client_inode *in)
             return;
         p->state = PIECE_SENT;
         for (unsigned i = 0; i < p->send_count && client_stream_is_current(p);
-             i++) /* no sync since the piece's arrival has covered it */
+             i++) /* mark the replica unsynced again, since no sync after the piece's arrival has covered it */
             (void)client_touch(in, p->sends[i].replica, p->sends[i].boot, UNSYNCED_OURS);
-        piece_settle(p);
+        piece_end_or_resend(p);
     }
 }
 
@@ -431,8 +440,8 @@ static void on_piece_response(struct client_piece *p)
         p->state = p->result == 0 ? PIECE_ARRIVED : PIECE_NEW;
         client_pieces_send(in);
     } else {
-        piece_settle(p);
-        settle_arrived(in);
+        piece_end_or_resend(p);
+        end_arrived_pieces(in);
     }
     client_inode_unref(in);
     struct list waiters = LIST_INIT(waiters);
@@ -481,7 +490,7 @@ static void send_ended(struct piece_send *s, int result)
         loop_timer_start(p->in->cv->loop, &p->timer, clock_ns() + CLIENT_WATCH_MS * NS_PER_MS);
 }
 
-static void note_late(const struct piece_send *s)
+static void note_write_may_arrive_late(const struct piece_send *s)
 {
     struct client_extent *e = client_extent_find(s->piece->in, s->piece->block);
     if (e && e->epoch == s->piece->epoch)
@@ -493,9 +502,9 @@ static void on_sent(struct client_transfer *transfer, int result)
     struct piece_send *s = container_of(transfer, struct piece_send, transfer);
     struct client_piece *p = s->piece;
     const struct msg_block_write_response m = transfer->response.write;
-    /* Calls with these errors were never sent. */
+    /* A write without a response may still reach the worker later, unless its error shows that it was never sent. */
     if (!transfer->responded && result != -CV_UNREACHABLE && result != -CV_BUSY)
-        note_late(s);
+        note_write_may_arrive_late(s);
     result = result_of(p, result);
     if (result == -CV_STORE_WORKS)
         client_writes_extend(p->in, clock_ns());
@@ -530,7 +539,7 @@ static void on_synced(struct client_transfer *transfer, int result)
     send_ended(s, result_of(s->piece, result));
 }
 
-/* Returns whether the piece changes bytes that an upload or a CURVINE_ONE_STATE reader relies on. */
+/* Returns whether the piece overwrites bytes that an upload or a CURVINE_ONE_STATE reader relies on. */
 static bool is_in_place(const struct client_piece *p)
 {
     const struct client_inode *in = p->in;
@@ -566,7 +575,7 @@ static int send_to(struct client_piece *p, struct piece_send *s, struct client_w
         client_transfer_call(&s->transfer, w, conn, MSG_block_sync, msg_block_sync_desc(), &sync, deadline_ns);
         return 0;
     }
-    if (p->how) { /* the response is that of a write */
+    if (p->how) { /* block_space has the same response as a write */
         const struct msg_block_space space = {
             .block = m.block, .offset = p->offset, .length = p->n, .how = p->how, .expires = m.expires};
         p->outstanding++;
@@ -590,7 +599,8 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
     p->state = PIECE_SENT;
     p->early = client_stream_follows(p);
     p->stream_round = in->writer->gather.round;
-    p->syncing &= p->epoch == e->epoch; /* a new grant starts with an empty block */
+    /* After a new grant the block is empty, so the data is sent again before the sync. */
+    p->syncing &= p->epoch == e->epoch;
     p->version = e->version;
     p->epoch = e->epoch;
     p->result = 0;
@@ -670,8 +680,8 @@ bool client_pieces_unsettle(const struct client_inode *in, const struct client_e
     return e->failed;
 }
 
-/* A piece waits only while others are in flight, which will release memory. A large piece prefers waiting for a shared
- * slot to going through the socket. */
+/* Returns whether the piece has to wait for write memory. It waits only while other pieces are in flight, since they
+ * will release memory. A large piece also waits for a slot of shared memory, rather than going through the socket. */
 static bool waits_for_memory(const struct client_piece *p, const struct client_extent *x)
 {
     struct curvine *cv = p->in->cv;
@@ -779,7 +789,8 @@ static struct client_piece *piece_new(struct client_inode *in, struct client_io 
     p->data = data;
     p->deadline_ns = deadline_ns;
     loop_timer_init(&p->timer, on_piece_timer);
-    if (io && io->gathered && !client_stream_follows(p)) /* the piece may be a second try */
+    /* The first buffer's piece goes first, even if it is a retry. */
+    if (io && io->gathered && !client_stream_follows(p))
         list_push_front(&in->writer->pieces, &p->link);
     else
         list_push_back(&in->writer->pieces, &p->link);
@@ -823,7 +834,7 @@ void client_convert(struct client_inode *in, uint64_t deadline_ns)
     client_pieces_send(in);
 }
 
-/* io has an error. Cancels its pieces in flight, and ends those that are not sent. */
+/* Cancels the pieces in flight of an operation that has failed, and ends those that are not sent. */
 void client_pieces_cancel(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -841,7 +852,7 @@ void client_pieces_cancel(struct client_io *io)
         }
     }
     client_inode_ref(in);
-    io->outstanding++; /* keeps io alive until the loop has ended */
+    io->outstanding++; /* keeps io alive until all unsent pieces have ended */
     for (struct list *e; (e = list_pop_front(&unsent));)
         piece_end(list_entry(e, struct client_piece, link), io->error);
     if (--io->outstanding == 0 && list_empty(&io->link))

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes to files under a quota. Layouts and commits say how far a file may grow. A write beyond that waits: we commit
- * what was written, so that other writers see it, and query the master. So EDQUOT comes from the write that does not
- * fit, and never for bytes that were already acknowledged.
+ * Enforces quotas on writes. Layouts and commits say how far a file may grow. A write beyond that waits: we commit what
+ * was written, so that other writers see it, and query the master. So EDQUOT comes from the write that does not fit,
+ * and never for bytes that were already acknowledged.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -15,7 +15,8 @@ static bool is_allowed(const struct client_inode *in, uint64_t end)
     return !in->layout.size_limit || end < in->layout.size_limit || end <= max(client_size(in), in->pending.size_next);
 }
 
-/* Resumes the waiting writes in order. The response applies only to them. */
+/* Resumes the writes that wait for the quota, in order. `granted` and `refused` apply only to these writes, not to
+ * later ones. */
 static void wake_writes(struct client_inode *in, uint64_t granted, uint64_t refused)
 {
     struct client_quota *q = &in->writer->quota;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Open handles exist only in the memory of the leading master, so a new leader, or a new session, has none. After every
- * reconnection the client reports its handles to the master, a thousand in a message (MSG reassert). A handle that the
- * master does not take is opened again by its inode and gets another number; rights were checked when the file was
- * first opened. The same happens to all handles when the master does not know the message. Grants and commits of an
- * inode wait until its files are open again.
+ * Restores the handles of open files after a failover or reconnection. Handles exist only in the memory of the leading
+ * master, so a new leader, or a new session, has none. After every reconnection the client reports its handles to the
+ * master, a thousand in a message (MSG reassert). A handle that the master does not take is opened again by its inode
+ * and gets another number; rights were checked when the file was first opened. The same happens to all handles when the
+ * master does not know the message. Grants and commits of an inode wait until its files are open again.
  *
  * A file from the catalog has no handle. It gets one in the same way, after a reconnection, after a recall, or when it
  * stays open.
@@ -45,7 +45,7 @@ static void on_old_closed(struct client_master_call *m, int result)
     free(m);
 }
 
-/* One file is reopened. After the inode's last one, grants and commits continue. */
+/* Counts one file of the inode as reopened. After the last one, grants and commits continue. */
 static void reopening_ended(struct client_inode *in)
 {
     if (--in->pending.reopening == 0)
@@ -68,7 +68,8 @@ static void recall_ended(struct curvine_file *f)
     f->recalled = false;
 }
 
-/* The leader has accepted the file. It checks the base of the writes only for a handle that writes. */
+/* Notes that the leader has accepted the file's handle. If the handle writes, the leader has also checked the
+ * version on which our uncommitted writes build. */
 static void note_base_reported(const struct curvine_file *f)
 {
     f->inode->writer->base_unreported &= (f->flags & O_ACCMODE) == O_RDONLY;
@@ -100,7 +101,7 @@ static void on_reopened(struct client_master_call *m, int result)
         f->handle = a.handle;
         note_base_reported(f);
         client_file_note(f);
-    } /* after an error, the next use of the handle reports it as bad */
+    } /* after an error the old handle stays, and its next use is reported as bad */
     client_master_call_fini(m);
     free(o);
     f->reopening = false;
@@ -114,8 +115,9 @@ static void on_reopened(struct client_master_call *m, int result)
     client_reopen_some(cv);
 }
 
-/* Returns the state on which our uncommitted writes are based. Uncommitted data in blocks is lost with its session: the
- * blocks get new epochs, and an upload may take them. A commit would then report the size without the bytes. */
+/* Returns the version of the file on which our uncommitted writes build. It is marked as lost if the writes are in
+ * blocks and their session has ended: the blocks get new epochs, and an upload may take them. A commit would then
+ * report the size without the bytes. */
 static struct rec_write_base base_of(const struct client_inode *in)
 {
     const struct client_writer *w = in->writer;
@@ -153,7 +155,8 @@ static void reopen(struct curvine_file *f)
 
 /* ---- reasserting many handles at once ---- */
 
-/* The master has accepted this handle. After an error the file is reasserted `again`, or else reopened singly. */
+/* Handles the master's result for one reasserted handle. After an error, the file is reasserted once more if `again`
+ * is set, and else opened anew by itself. */
 static void reasserted(struct curvine_file *f, int error, bool again)
 {
     f->reopening = false;
@@ -170,7 +173,8 @@ static void on_reasserted(struct client_master_call *m, int result)
     struct curvine *cv = t->cv;
     struct msg_reassert_response a = {0};
     if (result == -EPERM && !t->as_self)
-        /* The master refuses other users from a process without privileges on a unix socket. */
+        /* Retry as our own user. On a unix socket, the master does not let a process without privileges act for
+         * other users. */
         cv->content->as_self = true;
     if (result == 0)
         result = msg_reassert_response_decode(m->response.p, m->response.n, &a);
@@ -198,7 +202,8 @@ static void reassert(struct reassertion *t)
                                     .inode = f->inode->inode,
                                     .flags = (uint32_t)(f->flags & ~once),
                                     .base = base_of(f->inode)};
-        (void)rec_held_handle_append(&list, &h); /* without memory the message is bad, and the files are reopened */
+        /* If memory runs out, the master refuses the message, and the files are opened anew. */
+        (void)rec_held_handle_append(&list, &h);
         f->stale = false;
         f->reopening = true;
         cv->content->stale_files--;
@@ -214,8 +219,8 @@ static void reassert(struct reassertion *t)
     buf_fini(&list);
 }
 
-/* Writes that still wait, for example for the layout, have no base. So the leader could not refuse them if another host
- * holds the write lease by now. */
+/* Makes writes that have not started request the write lease again. They have no base version yet, for example
+ * because they wait for the layout. So the leader could not refuse them if another host holds the lease by now. */
 static void make_waiting_writes_request_lease(struct client_inode *in)
 {
     if (!in->cv->notices.offered || client_writer_has_base(in))
@@ -256,8 +261,8 @@ static bool reassert_or_reopen(struct curvine *cv, struct curvine_file *f, struc
 
 static void report_done(struct curvine *cv);
 
-/* Handles the response to the last reassert. The leader holds up other work until it has that message. After any other
- * error, the next leader gets it. */
+/* Handles the response to the message that all handles are reported. The leader delays other work until it has that
+ * message, so temporary errors are retried. After any other error, the next leader gets the message. */
 static void on_report_done(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine *cv = container_of(call, struct curvine, report_call);
@@ -306,10 +311,12 @@ void client_reopen_some(struct curvine *cv)
 
 void client_reopen_one(struct curvine_file *f)
 {
-    if (f->stale || f->reopening || f->closing || (!f->handle && !f->register_ns)) /* the file was opened by a ticket */
+    /* With neither a handle nor register_ns, the file was opened by a ticket. */
+    if (f->stale || f->reopening || f->closing || (!f->handle && !f->register_ns))
         return;
     f->stale = true;
-    /* The leader checks no base for a handle that it knows, and this one may be newer than the writes. */
+    /* Request a new handle if the version under our writes is unchecked. The leader checks it only for a handle that
+     * it does not know, and this handle may be newer than the writes. */
     f->refused = !f->handle || f->inode->writer->base_unreported;
     f->inode->pending.reopening++;
     f->cv->content->stale_files++;
@@ -356,7 +363,8 @@ static uint64_t oldest_write_handle(const struct client_inode *in)
 
 static void mark_handles_stale(struct client_inode *in)
 {
-    if (!in->writer->base_unreported) /* a newer handle may come from this leader, which would not check it */
+    /* Keep an earlier choice: a newer handle may come from this leader, which would not check it. */
+    if (!in->writer->base_unreported)
         in->writer->base_handle = oldest_write_handle(in);
     list_for_each (e, &in->open_files)
         client_reopen_one(list_entry(e, struct curvine_file, link));
@@ -385,7 +393,7 @@ bool client_reopen_bad(struct client_inode *in, uint64_t handle)
 {
     if (in->pending.reopening || is_replaced(in, handle))
         return true;
-    /* The same master may lead again in another term, without the handle, any number of times. */
+    /* Retry several times: the same master may lead again in a new term, without the handle, any number of times. */
     if (in->writer->reopen_tries >= REOPEN_TRIES_MAX)
         return false;
     in->writer->reopen_tries++;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The size of a file that is being written. Workers acknowledge pieces in any order, and a reader takes a gap below the size for a
- * hole. So a write raises the size only up to its first unfinished piece, and a commit leaves out the writes that were submitted after
- * the first unfinished one.
+ * Computes the size of a file that is being written. Workers acknowledge the parts of writes in any order, and a reader
+ * takes a gap below the size for a hole. So a write raises the size only up to its first unfinished part, and a commit
+ * leaves out the writes that were submitted after the first unfinished one.
  */
 #include "client/write/client_writer.h"
 
@@ -20,8 +20,8 @@ void client_size_grow(struct client_io *io, uint64_t end)
     pthread_rwlock_unlock(&in->lock);
 }
 
-/* Returns whether a write may leave a gap below later ones. Gathered writes count one piece at a time, and later writes
- * wait for them. */
+/* Returns whether an unfinished write may leave a gap below later writes. Buffered writes never do: they take effect
+ * in order, and later writes wait for them. */
 static bool may_leave_gap(const struct client_io *io)
 {
     return io->grows && !io->gathered && io->outstanding && io->end > io->ordered_size;
@@ -29,7 +29,8 @@ static bool may_leave_gap(const struct client_io *io)
 
 uint64_t client_size_to_commit(const struct client_inode *in)
 {
-    if (in->writer->full.spilling) /* the upload replaces the blocks, so it needs every write that has returned */
+    /* An upload for space replaces the blocks, so it needs every write that has returned. */
+    if (in->writer->full.spilling)
         return in->layout.size;
     list_for_each (e, &in->pending.writes) {
         const struct client_io *io = list_entry(e, struct client_io, order);

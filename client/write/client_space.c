@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks free space in the cache. After a refused write, files that we deleted may still release space. We also request
- * that the master purges the trash. Uploads may free space, too: client_uploads.c.
+ * Tracks the workers' free space, and decides whether a write that found none should wait. Files that we just deleted
+ * may still release space, and we ask the master to purge the trash. Uploads may free space, too: client_uploads.c.
  */
 #include <stdlib.h>
 #include <unistd.h>

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Pipelines the pieces of a stream of gathered writes (client_gather.c). Only the first piece changes any state. Those
- * that follow it in its block may be sent early. Such a piece is ARRIVED when all replicas have it, and counts when it
- * has become the first. So lengths, commits and syncs never cover a gap. Any failure, or a worker's reboot, begins a
- * new round: the first piece continues alone, and all that were sent early are sent again.
+ * Pipelines a stream of buffered writes (client_gather.c). The buffers behind the first may be sent early, within the
+ * same block. But only the first buffer's message (its piece) changes any state. An early piece is ARRIVED when all
+ * replicas have it, and takes effect when it has become the first. So lengths, commits and syncs never cover a gap. Any
+ * failure, or a worker's reboot, restarts the stream (a new *round*): the first piece continues alone, and all early
+ * ones are sent again.
  *
  * A stream has up to eight pieces in flight within a block.
  */
@@ -30,7 +31,7 @@ void client_stream_begin_round(struct client_inode *in)
     in->writer->gather.cautious = true;
 }
 
-/* A worker that has rebooted may have lost the pieces that arrived early. */
+/* Restarts the stream if the worker's boot id has changed, since it may have lost the pieces that were sent early. */
 void client_stream_watch_boot(const struct piece_send *s)
 {
     const struct client_touched *t = client_touched_find(s->piece->in, s->replica);
@@ -38,8 +39,8 @@ void client_stream_watch_boot(const struct piece_send *s)
         client_stream_begin_round(s->piece->in);
 }
 
-/* Returns whether a following piece may be sent now. Pieces leave in order and start at a chunk boundary: a worker
- * tracks any number of absent chunks, but only a few smaller gaps. */
+/* Returns whether a piece may be sent before its predecessor has ended. Such pieces leave in order and start at a
+ * chunk boundary: a worker tracks any number of absent chunks, but only a few smaller gaps. */
 bool client_stream_lets_go(const struct client_piece *p, const struct client_extent *x)
 {
     const struct client_writer *w = p->in->writer;

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fsync in clusters or attachments where a master acknowledges changes before a majority of masters has them (ack modes
- * local and applied). fsync then sends MSG_sync, whose response comes when a majority has everything that was
- * acknowledged before. Sessions and their renewals say for the length of a lease whether any master acknowledges early.
- * If none does, fsync sends nothing.
+ * Makes fsync durable in clusters or attachments where a master acknowledges changes before a majority of masters has
+ * them (ack modes local and applied). fsync then sends MSG_sync, whose response comes when a majority has everything
+ * that was acknowledged before. The responses that open and renew a session say whether any master acknowledges early,
+ * and that holds for one lease. If none does, fsync sends nothing.
  *
  * Changes that were acknowledged early may be lost with their leader. The generation in later responses then differs,
  * and the next fsync reports the possible loss once: for each file that was written, and for directories.

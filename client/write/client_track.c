@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records open files in the state that outlives the process (client_resume.h). A file's row is marked dirty before a
- * write is acknowledged, and until everything is committed. A successor that finds the mark fails all use of a file
- * that was open for writing. Otherwise the program would continue writing behind a hole.
+ * Records open files in the state that survives a crash of the daemon (client_resume.h). A file's record is marked
+ * dirty before a write is acknowledged, and stays so until everything is committed. If the next daemon finds that mark,
+ * it fails all use of a file that was open for writing. Otherwise the program would continue writing behind a hole.
  */
 #include "base/error.h"
 #include "client/session/client_resume.h"
@@ -13,8 +13,9 @@ bool client_inode_uncommitted(const struct client_inode *in)
     return client_inode_dirty(in) || in->writer->gather.count;
 }
 
-/* Records the workers with unsynced writes in the file's row. Their boot ids show the next fsync whether a power cut
- * lost our writes. For workers that do not fit into the row it cannot know, as after an open. */
+/* Stores the workers with unsynced writes in the file's record. After a restart, their boot ids show the next fsync
+ * whether a power cut lost our writes. For workers that do not fit into the record, fsync cannot detect that, just
+ * as after an open. */
 static void note_unsynced(const struct client_inode *in, struct resume_file *row)
 {
     unsigned n = 0;
@@ -46,7 +47,8 @@ void client_file_note(struct curvine_file *f)
     row->gather_error = f->gather_error;
     row->writes_lost = f->writes_lost;
     row->lock_lost = f->lock_lost;
-    if (!in->writer->sync) /* a running sync has cleared its workers' marks, and may still fail */
+    /* Keep the old list while a sync runs: it has cleared its workers' marks, and may still fail. */
+    if (!in->writer->sync)
         note_unsynced(in, row);
     if (row->dirty != client_inode_uncommitted(in))
         row->dirty_changes++;
@@ -62,8 +64,8 @@ void client_files_note(struct client_inode *in)
         client_file_note(list_entry(e, struct curvine_file, link));
 }
 
-/* Records a light file in its row. The loop may make it an ordinary file at the same time. The loop stores the new
- * handle and then reads the row; we do the reverse. */
+/* Fills the record of a light file, which the loop may be promoting at the same time. The loop stores the new handle
+ * and then reads f->row. We store f->row and then read the handle, so one of us records it. */
 static void track_light(struct curvine_file *f, const struct client_object *o, struct resume_file *row, uint64_t number)
 {
     *row = (struct resume_file){.number = number,

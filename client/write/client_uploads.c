@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Handles a write that finds no free space. It waits while the master says that uploads will free some, and its
- * deadline counts from their last progress. The piece keeps trying during that wait (client_piece.c); the tick polls
+ * deadline counts from their last progress. The write keeps retrying during that wait (client_piece.c); the tick polls
  * the master.
  *
- * If only the upload of this file can free space, the file *spills* (meta/writeback/task/writeback_space.c):
+ * If only the upload of this file can free space, writing pauses and the file is uploaded, so that its blocks can be
+ * evicted. The code says that the file *spills* (meta/writeback/task/writeback_space.c):
  *
- *      hold the pieces --> commit --> give up the grants --> poll until the blocks are cache --> send under new grants
+ *      stop sending --> commit --> give up the grants --> poll until the upload is done --> send under new grants
  *
  * If another worker has space, the same steps move the block there (meta/step/meta_move.h).
  */
@@ -21,25 +22,27 @@
 #define GRACE_NS            (5 * NS_PER_S) /* the longest time from the end of an upload until all workers know of it */
 /* The usual time until workers know of an upload; a file is not uploaded for space sooner. */
 #define SETTLE_NS     (2500 * NS_PER_MS)
-#define NONE_NS       NS_PER_S        /* OUTLOOK_NONE holds for all files for this long */
+#define NONE_NS       NS_PER_S /* the response that no uploads will free space applies to all files for this long */
 #define MOVE_NS       (10 * NS_PER_S) /* a move that takes longer has failed */
 #define MOVE_AGAIN_NS (30 * NS_PER_S)
-#define MOVES_IN_VAIN 3               /* a worker can have space for a block, but not for its growth */
-#define PATIENCE_NS   (60 * NS_PER_S) /* uploads of other files may never free space on our worker */
+/* The most moves without a write in between: a worker may have space for a block, but not for its growth. */
+#define MOVES_IN_VAIN 3
+/* The longest wait for other files' uploads, which may never free space on our worker. */
+#define PATIENCE_NS (60 * NS_PER_S)
 
-struct question {
+struct space_query {
     struct client_master_call call;
     struct client_inode *in;
     bool idle;
     bool premature; /* the master may not know yet that the file is large enough to be uploaded for space */
 };
 
-static void end_spilling(struct client_inode *in)
+static void resume_writing(struct client_inode *in)
 {
     struct client_full *f = &in->writer->full;
     f->spilling = f->committing = f->moving = false;
     f->since_ns = f->since_ns ? clock_ns() : 0;
-    in->layout.generation++; /* the blocks may be clean now, whatever the last layout said */
+    in->layout.generation++; /* fetch the layout again, since the blocks may be uploaded by now */
     client_layout_expire(in);
     client_pieces_send(in);
 }
@@ -71,7 +74,7 @@ static void take_outlook(struct client_inode *in, const struct msg_writeback_roo
                                                   : space->progress_ns ? space->progress_ns + GRACE_NS
                                                                        : 0);
     if (a->outlook ==
-        OUTLOOK_SPILLED) { /* the space will be freed, though a dead reader holds it until its session ends */
+        OUTLOOK_SPILLED) { /* our upload will free the space, but a dead reader may keep it until its session ends */
         const uint64_t released_ns = now + in->cv->session_timeout_ms * NS_PER_MS + GRACE_NS;
         f->hope_ns = released_ns + in->cv->options.timeout_ms * NS_PER_MS;
         client_writes_extend(in, released_ns);
@@ -84,14 +87,14 @@ static void take_outlook(struct client_inode *in, const struct msg_writeback_roo
     f->spilled |= a->outlook == OUTLOOK_SPILLED;
 }
 
-static bool is_willing_to_spill(const struct client_full *f)
+static bool may_upload_for_space(const struct client_full *f)
 {
     return f->may_spill && !f->spilled;
 }
 
 static void on_response(struct client_master_call *m, int result)
 {
-    struct question *x = m->user;
+    struct space_query *x = m->user;
     struct client_inode *in = x->in;
     struct client_full *f = &in->writer->full;
     struct msg_writeback_room_response a = {0};
@@ -108,10 +111,10 @@ static void on_response(struct client_master_call *m, int result)
         f->spilling = f->moving = f->since_ns;
         f->move_ns = f->moving ? now : 0;
     } else if (!x->idle) {
-        f->spilling = f->since_ns && is_willing_to_spill(f) &&
+        f->spilling = f->since_ns && may_upload_for_space(f) &&
                       ((a.outlook == OUTLOOK_THIS_FILE && now >= f->settled_ns) || impatient);
     } else if (a.outlook != OUTLOOK_THIS_FILE && a.outlook != OUTLOOK_MOVE) {
-        end_spilling(in);
+        resume_writing(in);
     }
     client_master_call_fini(m);
     free(x);
@@ -125,7 +128,7 @@ static bool may_move(const struct client_full *f, uint64_t now)
 
 static void request_outlook(struct client_inode *in, enum writeback_requester requester, uint64_t now)
 {
-    struct question *x = now >= in->writer->full.requested_ns + REQUEST_INTERVAL_NS ? calloc(1, sizeof(*x)) : NULL;
+    struct space_query *x = now >= in->writer->full.requested_ns + REQUEST_INTERVAL_NS ? calloc(1, sizeof(*x)) : NULL;
     if (!x)
         return;
     struct msg_writeback_room q = {
@@ -144,7 +147,7 @@ static void request_outlook(struct client_inode *in, enum writeback_requester re
                        now + REQUEST_NS, on_response);
 }
 
-static void spill(struct client_inode *in, uint64_t now)
+static void advance_upload_or_move(struct client_inode *in, uint64_t now)
 {
     struct client_writer *w = in->writer;
     if (client_pieces_under_way(in) || in->pending.grant_call)
@@ -159,13 +162,13 @@ static void spill(struct client_inode *in, uint64_t now)
     client_extents_end_grants(in);
     if (w->full.moving)
         return request_outlook(in, REQUESTER_MOVES, now);
-    client_size_rewind(in);      /* the upload ends at the size */
-    client_blocks_let_go_of(in); /* a worker frees nothing of a file that is open here */
+    client_size_rewind(in);      /* the upload ends at the file's size, so bytes beyond it must be sent again */
+    client_blocks_let_go_of(in); /* close the local blocks, since a worker frees nothing of a file that is open here */
     request_outlook(in, REQUESTER_IDLE, now);
 }
 
-/* A grant waits for an upload that reads its block. The grant's deadline moves while the upload makes progress, and the
- * writes' deadlines follow. */
+/* Extends the writes' deadlines when their grant's deadline has moved. A grant waits for an upload that reads its
+ * block, and its deadline moves while that upload makes progress. */
 static void follow_grant_deadline(struct client_inode *in, uint64_t now)
 {
     const uint64_t deadline_ns = in->pending.grant_call ? call_of(&in->pending.grant_call->q)->lead.deadline_ns : 0;
@@ -182,11 +185,11 @@ void client_uploads_tick(struct client_inode *in, uint64_t now)
     if (f->requesting)
         return;
     if (f->spilling && list_empty(&in->writer->pieces))
-        end_spilling(in);
+        resume_writing(in);
     else if (f->spilling)
-        spill(in, now);
+        advance_upload_or_move(in, now);
     else if (list_empty(&in->writer->pieces))
         f->since_ns = 0;
     else if (f->since_ns)
-        request_outlook(in, is_willing_to_spill(f) ? REQUESTER_WILLING : REQUESTER_WAITS, now);
+        request_outlook(in, may_upload_for_space(f) ? REQUESTER_WILLING : REQUESTER_WAITS, now);
 }

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The WRITE operation. A WRITE to a small inline file changes memory here, which goes to the master with FLUSH, FSYNC,
- * RELEASE or after a second. A mount gathers writes at the end of a file (client_gather.c). Every other WRITE is split
- * into pieces (client_piece.c). When a file outgrows its inline content, that content is first written to block 0, and
- * other writes wait.
+ * Runs the WRITE operation. A WRITE to a small inline file changes memory here, which goes to the master with FLUSH,
+ * FSYNC, RELEASE or after a second. A mount buffers writes at the end of a file (client_gather.c). Every other WRITE is
+ * split into messages to the workers (client_piece.c). When a file outgrows its inline content, that content is first
+ * written to block 0, and other writes wait.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -24,7 +24,8 @@ static void write_end(struct client_io *io)
     struct client_inode *in = io->inode;
     if (io->request->op == CURVINE_WRITE && io->end) { /* place_write() has run */
         uint64_t from = io->end - io->request->value.n;
-        bool goes_on_later = io->error && appends(io->request); /* a retry appends after what has arrived */
+        /* A failed append counts only from the size on, since a retry appends there. */
+        bool goes_on_later = io->error && appends(io->request);
         client_note_written(in, goes_on_later ? max(from, (uint64_t)in->layout.size) : from, io->end, io->error);
     }
     list_remove(&io->order);
@@ -83,7 +84,8 @@ static int place_write(struct client_io *io)
     uint64_t at = start_of(io);
     if (at > (uint64_t)INT64_MAX - q->value.n || (at + q->value.n) >> in->layout.shift >= UINT32_MAX)
         return -EFBIG;
-    if (exceeds_object(q->file->saves.flags, at + q->value.n)) { /* the store must not get the start of this file */
+    /* Record the failure, so that the store does not get a truncated file. */
+    if (exceeds_object(q->file->saves.flags, at + q->value.n)) {
         in->writer->grant_handle = q->file->handle;
         client_note_written(in, at, at + q->value.n, -EFBIG);
         return -EFBIG;
@@ -153,15 +155,15 @@ void client_write_ended(struct client_io *io)
     write_end(io);
 }
 
-/* The write succeeds whatever ended its wait, since its bytes are in a buffer. */
+/* Ends a buffered write with success, whatever ended its wait, since its bytes are in a buffer. */
 static void complete_gathered(struct client_io *io)
 {
     io->error = 0;
     write_end(io);
 }
 
-/* Acknowledges a gathered write before sending it, so that the writer can continue. A writer that is far ahead gets its
- * response only when a buffer has arrived. */
+/* Acknowledges a buffered write before sending it, so that the writer can continue. If the file has too many
+ * buffers, the response waits until the workers have taken one. */
 static void end_gathered(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -221,9 +223,11 @@ void client_write_begin(struct client_io *io, void (*go)(struct client_io *))
 {
     struct client_inode *in = io->inode;
     io->go = go;
-    if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns) /* the lease may have ended unnoticed */
+    /* Our notices have lapsed, so the write lease may have ended unnoticed. */
+    if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns)
         client_write_lease_end(in);
-    if (!client_writer_has_base(in) && list_empty(&in->pending.writes)) /* earlier writes may have used up the tries */
+    /* A new series of writes gets a fresh number of tries. */
+    if (!client_writer_has_base(in) && list_empty(&in->pending.writes))
         in->writer->reopen_tries = 0;
     io->sequence = in->writer->sequence++;
     list_push_back(&in->pending.writes, &io->order);

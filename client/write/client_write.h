@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The interface of the write path for the folders above. The state is private: client_writer.h. */
+/* Declares the write path's entry points for the folders above it: writes, flushes, truncations and reopening. The
+ * path's private state is in client_writer.h. */
 #pragma once
 
 #include "client/read/client_read.h"
@@ -8,19 +9,20 @@
 
 int client_writer_new(struct client_inode *in); /* Errors: -ENOMEM */
 void client_writer_free(struct client_inode *in);
-/* Set up the write state of a new open file. Call either function before f joins the inode's open files. overtaken: a
- * notice came before the response to q. */
+/* Set up the write state of a new open file. Call either function before f joins the inode's open files. overtaken:
+ * a notice about the file came before the response to q. */
 void client_writer_open(struct client_inode *in, struct curvine_file *f, struct curvine_request *q,
                         const struct rec_layout *layout, bool overtaken);
 void client_writer_restore(struct client_inode *in, struct curvine_file *f, const struct resume_file *row);
 void client_writer_advance(struct client_inode *in); /* see client_inode_ops */
 void client_writer_reopened(struct client_inode *in);
 void client_writer_tick(struct client_inode *in, uint64_t now);
-void client_writer_push(struct client_inode *in); /* sends the gathered writes, or else commits */
-/* Returns true if io has to wait for gathered writes that precede it. resume() is then called later. */
+void client_writer_push(struct client_inode *in); /* sends the buffered writes, or commits if there are none */
+/* Returns true if io has to wait for buffered writes that precede it. resume() is then called later. */
 bool client_writer_holds_reader(struct client_io *io, void (*resume)(struct client_io *));
 uint64_t client_writer_sequence(const struct client_inode *in); /* the sequence number of the next write */
-int client_writer_error(const struct client_inode *in);         /* the newest loss, reported or not; 0: none */
+/* The error of the newest loss of written data, reported or not; 0: none. */
+int client_writer_error(const struct client_inode *in);
 
 /* ---- client_writer.c ---- */
 
@@ -33,7 +35,8 @@ void client_error(struct client_inode *in, int error);
 void client_file_free(struct curvine_file *f);
 void client_flush(struct client_io *io);       /* runs a FLUSH, FSYNC or RELEASE */
 void client_flush_leave(struct client_io *io); /* FSYNC stops waiting. io may be freed on return */
-/* Syncs our writes although no FSYNC has requested it. No sync may be running. A failure is left for the next FSYNC. */
+/* Starts a sync of our writes at the workers, although no FSYNC has requested one. The inode must have no sync
+ * running. A failure is left for the next FSYNC. */
 void client_sync_ahead(struct client_inode *in);
 void client_sync_forget(struct client_inode *in);
 
@@ -59,15 +62,17 @@ void client_pieces_cancel(struct client_io *io);
 
 /* ---- client_barrier.c ---- */
 
-bool client_barrier_hold(struct client_call *call); /* true: the call is a barrier, and is now queued or sent */
+/* True: the call must follow the file's writes, and is now queued or sent. */
+bool client_barrier_hold(struct client_call *call);
 void client_truncated(struct client_inode *in, const struct curvine_attr *attr, const struct rec_layout *l);
 
 /* ---- client_gather.c ---- */
 
-void client_gather_collect(struct client_io *io); /* any thread: copies the data of io->fill for its caller */
-/* Sends gathered writes early; call when the mtime is set. tar and cp -p do that after their last write, so the worker
- * can store the data while they set owner and mode. */
-void client_gather_expect_close(struct client_inode *in); /* NULL is fine */
+/* Copies a write's data into its buffer (io->fill), on the caller's thread. */
+void client_gather_collect(struct client_io *io);
+/* Sends buffered writes early; call it when the mtime is set. tar and cp -p set it after their last write, so the
+ * worker can store the data while they set owner and mode. */
+void client_gather_expect_close(struct client_inode *in); /* `in` may be NULL */
 
 /* ---- client_write_lease.c ---- */
 
@@ -82,8 +87,9 @@ bool client_attr_serve(struct client_call *call); /* true: served locally, and t
 
 void client_reopen_all(struct curvine *cv); /* call after reconnecting to a master */
 void client_reopen_some(struct curvine *cv);
-void client_reopen_one(struct curvine_file *f);                 /* the next client_reopen_some() reports its handle */
-void client_reopen_recalled(struct client_inode *in);           /* gets handles at once; counts in notices.recalled */
+void client_reopen_one(struct curvine_file *f); /* the next client_reopen_some() reports its handle */
+/* Requests handles for its files at once, and counts them in notices.recalled. */
+void client_reopen_recalled(struct client_inode *in);
 void client_reopen_tick(struct client_inode *in, uint64_t now); /* gets handles for files opened from the catalog */
 
 /* ---- client_sync.c ---- */

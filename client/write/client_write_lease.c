@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The write lease lets one session at a time write a file (meta/op/meta_op_write_lease.c). Writes are numbered, and our
- * lease covers those below lease.end.
+ * Acquires and yields the write lease, which lets one session at a time write a file (meta/op/meta_op_write_lease.c).
+ * Writes are numbered, and our lease covers those below lease.end.
  *
  *      ours --another session wants it--> ending: earlier writes finish and are committed --write_turn--> not ours
  *       ^                                                                                                    |
@@ -20,7 +20,8 @@
 #include "base/error.h"
 #include "client/write/client_writer.h"
 
-#define SYNC_WAIT_MS 1500 /* the longest wait for a sync; less than the time for which a block copy holds the file */
+/* The longest wait for our sync; less than the time for which a block copy keeps writers out. */
+#define SYNC_WAIT_MS 1500
 
 void client_write_lease_end(struct client_inode *in)
 {
@@ -33,7 +34,8 @@ static void take_write_lease(struct client_inode *in, bool wanted)
     struct client_write_lease *lease = &in->writer->lease;
     lease->due |= wanted;
     lease->end = lease->due ? in->writer->sequence : UINT64_MAX;
-    for (uint32_t i = 0; i < in->layout.extent_count; i++) /* a block may have been copied while we lacked the lease */
+    /* Request new grants, since a block may have been copied while we lacked the lease. */
+    for (uint32_t i = 0; i < in->layout.extent_count; i++)
         in->layout.extents[i].granted &= !in->layout.marks;
     in->pending.size_next = 0;
     in->writer->reopen_tries = 0;
@@ -51,7 +53,9 @@ static void on_lease_response(struct client_master_call *m, int result)
     client_master_call_fini(m);
     free(m);
     in->writer->lease.requesting = false;
-    if (!a.granted) /* an open in flight may have lost the lease too, and its response may outlive this inode */
+    /* An open in flight may have lost the lease too. Record that outside the inode, which may be freed before the
+     * open's response. */
+    if (!a.granted)
         *client_noticed_ns(in->cv, in->inode) = clock_ns();
     if (a.granted)
         take_write_lease(in, a.wanted);
@@ -72,7 +76,8 @@ void client_write_lease_advance(struct client_inode *in)
     if (lease->sync_due && !in->writer->sync) {
         lease->sync_due = false;
         in->ops->sync(in);
-        return client_write_lease_advance(in); /* the sync may have ended and called us already */
+        /* Start over, since the sync may have ended and called this function already. */
+        return client_write_lease_advance(in);
     }
     if (in->writer->sync && clock_ns() < lease->sync_until_ns)
         return; /* the sync's end or a tick calls us again */

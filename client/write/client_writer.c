@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What this client wrote to an inode: inline content, what is uncommitted, which workers have unsynced data, and which
- * errors are unreported.
+ * Tracks what this client wrote to an inode: inline content, uncommitted changes, the workers that have unsynced data,
+ * and unreported errors.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -35,8 +35,8 @@ void client_writer_check(const struct client_inode *in)
         const struct client_io *io = list_entry(e, struct client_io, order);
         assert(sequence <= io->sequence && io->sequence < w->sequence);
         assert(!io->started || (io->position <= io->end && io->reached <= io->end));
-        assert(!io->gathered ||
-               (io->outstanding <= 1 && (!gathered || !io->reached))); /* only the first buffer counts */
+        /* Only the first buffer may have acknowledged data. */
+        assert(!io->gathered || (io->outstanding <= 1 && (!gathered || !io->reached)));
         sequence = io->sequence;
         gathered += io->gathered;
     }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The private state of the write path: only this folder includes this header. Each file calls only those below it.
+ * Declares the private state of the write path: an inode's buffers, messages in flight, commits and syncs. Only this
+ * folder includes this header. Each file calls only those below it.
  *
  *      client_writer_life.c  creating and freeing a writer, its tick, and resuming what waits
  *   one state machine for each kind of request:
@@ -28,9 +29,10 @@
 struct client_write_lease {
     uint64_t end;         /* writes with a lower sequence may proceed; UINT64_MAX: all */
     struct list waiting;  /* the writes (client_io) that the lease does not cover */
-    bool due, requesting; /* a write_turn is to be sent; one is in flight */
-    bool sync_due;        /* a block copy wants the lease, and no sync has begun since */
-    /* write_turn waits for the sync before a block copy until this time; 0: no copy wants the lease. */
+    bool due, requesting; /* the lease has to be requested (write_turn); that request is in flight */
+    bool sync_due;        /* a copy of a block between workers wants the lease, and no sync has begun since */
+    /* When a block copy wants the lease, we sync first, and delay write_turn for that sync until this time; 0: no
+     * copy wants the lease. */
     uint64_t sync_until_ns;
 };
 
@@ -42,27 +44,29 @@ struct client_gather {
     uint64_t due_ns;           /* when the tick sends the buffers */
     bool failed;               /* sending the first buffer has failed */
     uint32_t round;            /* counts how often the stream of pieces has restarted: client_stream.c */
-    bool cautious;             /* no piece has succeeded since the last restart, so none is sent early */
-    bool last_try;             /* the file is being released */
+    bool cautious;             /* no piece has succeeded since the stream restarted, so none is pipelined */
+    bool last_try;             /* the file is being released, so a buffer that fails is not retried */
 };
 
-/* The state of a file whose pieces have found no free space: client_uploads.c. */
+/* The state of a file whose writes have found no free space at the workers: client_uploads.c. */
 struct client_full {
-    uint64_t since_ns;                   /* when the lack of space began; 0: no piece lacks space now */
-    uint64_t hope_ns;                    /* the pieces keep retrying until this time */
-    uint64_t settled_ns;                 /* by this time the uploads of other files have freed their space */
-    uint64_t requested_ns, responded_ns; /* when the last request was sent; and the last that has a response */
+    uint64_t since_ns;   /* when the lack of space began; 0: no piece lacks space now */
+    uint64_t hope_ns;    /* the pieces keep retrying until this time */
+    uint64_t settled_ns; /* by this time the uploads of other files have freed their space */
+    /* When the last request to the master was sent; the same for the last one that got a response. */
+    uint64_t requested_ns, responded_ns;
     uint64_t progress;
     bool requesting;
-    bool may_spill;  /* uploading this file would free the space */
-    bool spilling;   /* the file is being uploaded to free its space: no piece is sent, and the tick commits nothing */
-    bool committing; /* `spilling` is set, and no piece is in flight any more */
+    bool may_spill; /* uploading this file would free the space */
+    bool spilling;  /* the file is being uploaded to free its space, so no data is sent, and the tick commits nothing */
+    /* `spilling` is set, and no data is in flight any more, so the file's writes are being committed. */
+    bool committing;
     uint64_t generation; /* the dirty_generation when `committing` began */
     bool spilled;        /* the file was uploaded to free its space, and nothing was written since */
     uint64_t worker;     /* the worker that refused `block`, if there are others; else 0 */
     uint32_t block;
     uint64_t move_ns; /* when `block` began to move to another worker; 0: it has arrived */
-    bool moving;      /* `spilling` is set for the move of `block`, not for an upload */
+    bool moving;      /* writing is paused (`spilling`) to move `block` to another worker, not for an upload */
     uint32_t moves;   /* moves that have ended since a piece was last written */
 };
 
@@ -75,10 +79,10 @@ struct client_quota {
     bool requesting;
 };
 
-/* Why fsync has to reach a worker. The stronger reason counts. */
+/* Why the next fsync has to reach a worker. Of several reasons, the highest value counts. */
 enum client_unsynced {
     UNSYNCED_NOTHING,
-    UNSYNCED_PERHAPS, /* the file was opened with more blocks than the response named */
+    UNSYNCED_PERHAPS, /* the open's response named only some blocks, so the worker may have others */
     UNSYNCED_EARLIER, /* the worker had a block at the open, and an earlier writer may have closed without fsync */
     UNSYNCED_OURS,
 };
@@ -88,9 +92,10 @@ struct client_writer {
     struct client_inode *inode;
 
     /* The state of writing: client_write.c, client_piece.c. */
-    struct list pieces;        /* client_piece, in order */
-    struct list write_waiting; /* client_io: WRITEs that wait for a truncation or conversion */
-    struct list waiter;        /* links the inode into client_content.write_waiters while it waits for memory */
+    struct list pieces; /* client_piece, in order */
+    /* WRITEs (client_io) that wait for a truncation, or for inline content to move to block 0. */
+    struct list write_waiting;
+    struct list waiter; /* links the inode into client_content.write_waiters while it waits for memory */
     uint64_t sequence;
     uint32_t grant_next;     /* the block after the last grant */
     bool grant_renews;       /* grant_call has GRANT_RENEW */
@@ -119,23 +124,24 @@ struct client_writer {
     struct list barriers;       /* calls (client_call) that wait until everything is written and committed */
     struct client_call *barrier_call;
     struct client_sync *sync;   /* the running sync; an inode has one at a time */
-    bool noted_dirty;           /* the rows of the inode's open files are marked dirty: client_track.c */
+    bool noted_dirty;           /* the open files' records for a successor daemon are marked dirty: client_track.c */
     struct rec_write_base base; /* the version on which the uncommitted writes build */
     uint64_t base_session;
     bool base_unreported; /* the leader may not have checked `base`: client_reopen_handle() */
-    uint64_t base_handle; /* the handle whose reassertion makes the leader check `base` */
+    uint64_t base_handle; /* the leader checks `base` when we report this handle to it */
     uint64_t commit_generation, dirty_since_ns;
     uint64_t committed_size;        /* the size in the last commit that was sent */
     bool preallocated;              /* fallocate has extended the file since it was opened for writing */
     struct curvine_file *finalizer; /* the file that the commit in flight finalizes; may be NULL */
-    bool loss_unreported;           /* a restored file may have to send COMMIT_LOST */
+    bool loss_unreported;           /* a file inherited from a dead daemon may have to send COMMIT_LOST */
     uint64_t closed_handle;         /* the handle that a commit has closed */
     unsigned counting;              /* requests for hole counts in flight; the commit follows them */
     uint32_t count_next;            /* the first block whose holes were not requested yet */
     int error;                      /* the newest loss of data, whichever file wrote it: see client_error() */
     uint32_t error_count;           /* how many losses there were */
     bool error_reported;            /* some file has got the newest error */
-    bool unsynced, unsure;          /* acknowledged commits may not be replicated; the leader has changed since */
+    /* Acknowledged commits may not be replicated yet; the leader has changed since such a commit. */
+    bool unsynced, unsure;
 
     unsigned reopen_tries; /* reopens since a grant or a commit last succeeded */
 };
@@ -151,10 +157,11 @@ bool client_fits_inline(const struct client_inode *in, uint64_t end);
 int client_write_inline(struct client_io *io, uint64_t at, const void *data, uint32_t n);
 /* Returns the record of a worker that has written data of the file, or NULL if none is known. */
 struct client_touched *client_touched_find(struct client_inode *in, uint64_t worker);
-/* Notes that the next fsync has to reach this worker. boot: the worker's boot that has our write in memory; 0: not
- * known. */
+/* Notes that the next fsync has to reach this worker. boot: the boot id of the worker's host when it took our write;
+ * 0: not known. */
 int client_touch(struct client_inode *in, uint64_t worker, uint64_t boot, enum client_unsynced why);
-/* Notes the workers in an open's layout, since fsync covers all earlier writes, as `cp a b; sync b` expects. */
+/* Makes the next fsync reach the workers in an open's layout. fsync covers the writes of earlier opens too, as `cp a
+ * b; sync b` expects. */
 void client_touch_earlier(struct client_inode *in, const struct rec_layout *l);
 void client_writer_check(const struct client_inode *in);                /* asserts the invariants */
 bool client_write_idle(const struct client_inode *in, uint64_t before); /* all writes below that sequence have ended */
@@ -162,15 +169,16 @@ void client_dirty(struct client_inode *in);                             /* notes
 
 /* ---- client_track.c ---- */
 
-/* Updates the rows of the inode's open files after a change that a successor needs. */
+/* Updates the records of the inode's open files, which a successor daemon reads after a crash. Call it after a
+ * change that the successor needs. */
 void client_files_note(struct client_inode *in);
 
 /* ---- client_space.c ---- */
 
 /* Returns whether space may become free soon, since a file was just deleted or the trash is being purged. */
 bool client_space_comes(struct curvine *cv);
-/* A piece has found no free space, first at refused_ns. Returns whether it should retry, since uploads may free some.
- * may_spill: see struct client_full. */
+/* Returns whether a write that found no free space should retry, because uploads may free some. refused_ns: when the
+ * write was first refused. may_spill: uploading this file itself would free the space. */
 bool client_space_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bool may_spill);
 void client_space_update(struct curvine *cv, uint64_t bytes); /* notes the free space that a worker has reported */
 bool client_space_is_ample(const struct curvine *cv);
@@ -179,15 +187,21 @@ bool client_space_is_ample(const struct curvine *cv);
 
 /* Notes that [offset, offset + n) of the block is being written, allocated or punched, which may change its holes. */
 void client_holes_note(struct client_inode *in, struct client_extent *e, uint32_t offset, uint32_t n, bool punched);
-/* Has the workers count the holes of the noted blocks. True: requests were sent, and then() follows. */
+/* Asks the workers to count the holes of the blocks that client_holes_note() has marked. True: requests were sent,
+ * and then() runs when they have ended. */
 bool client_holes_count(struct client_inode *in, uint64_t closing,
                         void (*then)(struct client_inode *, uint64_t closing));
 
 /* ---- client_write.c ---- */
 
-/* Steps that WRITE and ALLOCATE share. begin: adds io to the inode's writes and calls go(). waits: true if io waits for
- * the map, the lease, the layout or a truncation. converts: true if the inline content has to move to block 0 first.
- * After true, go() is called later. ended: call when all pieces of io have ended. */
+/*
+ * The steps that WRITE and ALLOCATE share. After a result of true, go() is called later.
+ *
+ *      begin     adds io to the inode's writes, and calls go()
+ *      waits     true: io waits for the worker map, the write lease, the layout or a truncation
+ *      converts  true: the inline content has to move to block 0 first
+ *      ended     call it when all pieces of io have ended
+ */
 void client_write_begin(struct client_io *io, void (*go)(struct client_io *));
 bool client_write_waits(struct client_io *io);
 bool client_write_converts(struct client_io *io);
@@ -201,7 +215,7 @@ int client_piece_of_data(struct client_io *io, uint64_t at, const uint8_t *data,
 int client_piece_of_space(struct client_io *io, uint64_t at, uint64_t n, enum block_space how, uint32_t *ret);
 void client_pieces_check(const struct client_inode *in); /* asserts the invariants */
 bool client_pieces_under_way(const struct client_inode *in);
-/* Would a commit of e cover a write that some replicas may have and others not? */
+/* Returns whether a commit of the block would cover a write that only some replicas may have. */
 bool client_pieces_unsettle(const struct client_inode *in, const struct client_extent *e);
 void client_pieces_extend(struct client_inode *in,
                           uint64_t conversion_deadline_ns); /* call when the writes' deadlines have moved */
@@ -219,7 +233,8 @@ void client_uploads_tick(struct client_inode *in, uint64_t now_ns);
 void client_commit_wait(struct client_io *io, uint64_t closing, void (*resume)(struct client_io *));
 void client_commit_start(struct client_inode *in, uint64_t closing);
 
-/* Has a write begun to change the file that no commit has covered? */
+/* Returns whether the file has writes that are in flight or uncommitted. They build on the version in
+ * client_writer.base. */
 static inline bool client_writer_has_base(const struct client_inode *in)
 {
     return client_inode_uncommitted(in) || !list_empty(&in->writer->pieces);
@@ -238,7 +253,8 @@ void client_size_rewind(struct client_inode *in); /* unfinished writes resend th
 
 /* ---- client_gather.c ---- */
 
-/* The most buffers of one file. The master cannot count them against a quota, so near a quota there are fewer. */
+/* Returns the most write buffers that one file may have. The master cannot count buffered data against a quota, so
+ * near a quota there are fewer. */
 static inline uint64_t client_gather_depth(const struct client_inode *in)
 {
     const bool near_quota = in->layout.size_limit && in->layout.size_limit < in->layout.size + 16 * CLIENT_IO_MAX;
@@ -250,12 +266,13 @@ static inline uint64_t client_gather_window(const struct curvine *cv)
     return client_window(cv, 64 << 20, bound(client_gather_bytes));
 }
 
-/* True: the WRITE is gathered, and taken() runs now or later, when the caller may get its response. */
+/* Tries to buffer a WRITE. True: it is buffered, and taken() runs, now or later, when the caller may get its
+ * response. */
 bool client_gather_takes(struct client_io *io, void (*taken)(struct client_io *io));
 void client_gather_send(struct client_inode *in); /* sends the full buffers */
 void client_gather_push(struct client_inode *in); /* sends all buffers */
 void client_gather_flush(struct client_io *io);   /* sends all buffers, before a FLUSH, FSYNC or RELEASE */
-/* True: writes were gathered before io. They are now being sent, and io waits in `where`. */
+/* Returns true if buffered writes precede io. They are then being sent, and io waits in `where`. */
 bool client_gather_waits(struct client_io *io, struct list *where, void (*resume)(struct client_io *));
 /* Discards the buffers. error 0: the data is obsolete, not lost. */
 void client_gather_drop(struct client_inode *in, int error);
@@ -263,7 +280,8 @@ void client_gather_tick(struct client_inode *in, uint64_t now_ns);
 
 /* ---- client_quota.c ---- */
 
-/* May the file grow to `end`? True: io waits, and io->go() follows. False: it may, unless io->error is set. */
+/* Checks whether the quota lets the file grow to `end`. True: io waits for the master, and io->go() follows. False:
+ * the file may grow, unless io->error is set. */
 bool client_quota_waits(struct client_io *io, uint64_t end);
 void client_quota_advance(struct client_inode *in);
 
@@ -276,11 +294,12 @@ void client_write_lease_tick(struct client_inode *in);
 /* ---- client_reopen.c ---- */
 
 bool client_reopen_bad(struct client_inode *in,
-                       uint64_t handle);           /* call after -EBADF. True: retry when the file is reopened */
+                       uint64_t handle);           /* call it after -EBADF; true: retry once the file is reopened */
 void client_reopen_forget(struct curvine_file *f); /* call when f is being closed */
 
-/* Returns the handle that a grant or commit sends. Until the leader has checked the base of the writes this is 0, which
- * the leader refuses: the write lease of a handle that was opened since then does not cover those writes. */
+/* Returns the handle that a grant or commit sends. It is 0, which the leader refuses, until the leader has checked
+ * the version on which our uncommitted writes build. The write lease of a handle that was opened after those writes
+ * does not cover them. */
 static inline uint64_t client_reopen_handle(const struct client_inode *in, uint64_t handle)
 {
     return in->writer->base_unreported ? 0 : handle;

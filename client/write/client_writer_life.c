@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The life of an inode's writer: creating, opening, restoring and freeing it, its tick, and resuming what waits. */
+/* Creates, restores and frees an inode's write state (struct client_writer). It also runs the writer's periodic
+ * work, and resumes operations that wait for it. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -43,8 +44,8 @@ static bool has_writer(const struct client_inode *in)
     return false;
 }
 
-/* Returns whether writes are uncommitted, and the leader may have issued this handle without knowing an earlier handle
- * that protected them. */
+/* Returns whether a new handle for writing meets uncommitted writes that the leader has yet to check. That is so if
+ * the leader may have issued the handle without knowing an earlier one that protected those writes. */
 static bool finds_unguarded_writes(const struct client_inode *in, const struct curvine_request *q)
 {
     if ((q->flags & O_ACCMODE) == O_RDONLY || !client_writer_has_base(in) || is_delegation_handle(q->handle, in->inode))
@@ -75,7 +76,8 @@ void client_writer_open(struct client_inode *in, struct curvine_file *f, struct 
     }
     if (overtaken || layout->flags & LAYOUT_SHARED)
         client_write_lease_end(in);
-    if (in->cv->resume.takes_over || call_of(q)->repeats_open) /* taking the session over ends this handle's lease */
+    /* The write lease of this handle ends when the session is taken over. */
+    if (in->cv->resume.takes_over || call_of(q)->repeats_open)
         in->writer->lease.end = min(in->writer->lease.end, in->writer->sequence);
     if (in->writer->closed_handle == q->handle) /* files under a delegation reuse their handle numbers */
         in->writer->closed_handle = 0;
@@ -83,7 +85,8 @@ void client_writer_open(struct client_inode *in, struct curvine_file *f, struct 
         in->writer->error_count - (in->writer->error_count && !in->writer->error_reported);
 }
 
-/* A restored file has an expired layout and no write lease, and any worker may have unsynced data. */
+/* Sets up the write state of a file inherited from the previous daemon. Such a file has an expired layout and no
+ * write lease, and any worker may have unsynced data. */
 void client_writer_restore(struct client_inode *in, struct curvine_file *f, const struct resume_file *row)
 {
     struct client_writer *w = in->writer;
@@ -137,7 +140,7 @@ void client_writer_advance(struct client_inode *in)
 void client_writer_reopened(struct client_inode *in)
 {
     client_inode_ref(in);
-    client_overwrites_noticed(in); /* the leader could not send us notices so far */
+    client_overwrites_noticed(in); /* assume a missed notice, since the leader sends none for handles that it lacks */
     in->overwrites.ours = OVERWRITE_NO;
     client_pieces_send(in);
     client_writer_advance(in);
