@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One mount: turns the kernel's FUSE requests into calls of libcurvine.
+ * Declares the core of cv-fuse, which serves one mount. It turns the kernel's FUSE requests into calls of libcurvine.
  *
  *      /dev/fuse --read--> channel thread --table--> handler --curvine_submit--> library
  *          ^                    |                                                   |
@@ -37,8 +37,8 @@ struct cvfs_config {
     struct curvine *client;
     const struct cvfs_mount *mount; /* must outlive the mount; may be NULL */
     int fd;                         /* the descriptor of /dev/fuse, which stays the caller's */
-    /* Sockets whose packets the supervisor copies to fd (SUPERVISOR_RELAY); 0: there is none. The last one starts the
-     * processes of coherence/cvfs_probe.h. */
+    /* Sockets whose packets the supervisor copies to fd (SUPERVISOR_RELAY); 0: there is none. Through the last one,
+     * the supervisor starts the helper processes of coherence/cvfs_probe.h. */
     int relay_fds[CVFS_RELAYS + 1];
     /* Called when the kernel has released the mount (error 0: it was unmounted), or the descriptor failed. Once, on a
      * channel thread. */

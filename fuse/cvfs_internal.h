@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Inside cv-fuse. Each folder includes only those below it, and this header, which embeds their state:
+ * Declares the state of a mount and of its requests, which all parts of cv-fuse share. Each folder includes only those
+ * below it, and this header, which embeds their state:
  *
  *      supervisor/       the process that holds the mount while daemons come and go
  *      daemon/           starting, stopping and continuing; the threads that read requests
@@ -92,10 +93,10 @@ struct cvfs_request {
     _Atomic bool cancellable;     /* the request was submitted to the library */
     _Atomic bool held;            /* the request is a write that waits for the successor daemon */
     bool touched;                 /* the first pages of the slot have memory */
-    /* The space that the response takes in the slot. The handler sets this before it returns. */
+    /* The bytes that the response takes in the slot. The handler sets this before it returns. */
     uint32_t response_bytes;
     uint32_t resident; /* bytes of the slot beyond its head that may have memory */
-    /* The request's parts of the channel's needed_bytes, spare_bytes and writing_bytes. */
+    /* How much this request has added to the channel's needed_bytes, spare_bytes and writing_bytes. */
     uint32_t needed, spare, writing;
     const struct cvfs_op *op;
     const struct fuse_in_header *in;
@@ -142,7 +143,7 @@ struct cvfs_channel {
     uint64_t writing_bytes;                       /* the part of needed_bytes that WRITEs have */
     const struct cvfs_request *_Atomic paused_by; /* a WRITE after which no thread reads requests for a while */
     uint64_t paused_until_ns;
-    _Atomic bool holding; /* the daemon is about to leave: writes wait */
+    _Atomic bool holding; /* the daemon is about to be replaced, so new writes wait */
     struct list held;
 
     struct cvfs_thread {
@@ -152,7 +153,7 @@ struct cvfs_channel {
         bool started;
         _Atomic bool ended;
         pid_t id;
-        /* Odd from before the thread reads a request until it has dispatched that request. */
+        /* A counter that is odd from before the thread reads a request until it has dispatched that request. */
         _Atomic uint32_t dispatch_seq;
         _Atomic uint32_t served; /* how many requests the thread has served */
     } threads[CVFS_THREADS_MAX];
@@ -180,12 +181,13 @@ struct cvfs_locks {
     _Atomic uint32_t dropping; /* requests that have their lock, and wait until the kernel has dropped its pages */
 };
 
-/* The state of the search for pending closes: daemon/cvfs_closes.c. */
+/* The state of the search for closes that the kernel has queued and that we have not processed yet:
+ * daemon/cvfs_closes.c. */
 struct cvfs_closes {
     struct client_closes requested;
     enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where the search for closes is now */
     uint32_t passes, background;
-    /* Each thread's counters at the moment when the kernel's queue was empty. */
+    /* Each thread's counters at the moment when the kernel's queue was found empty. */
     uint32_t dispatch_seqs[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX];
     uint64_t dispatched_ns;
 };
@@ -231,8 +233,8 @@ struct cvfs {
     _Atomic uint32_t pages_ahead; /* the directory pages that all listings have prefetched */
     struct cvfs_groups groups;
     struct cvfs_atimes atimes;
-    /* When something about an inode of this hash was last changed through this mount: attributes older than that are not
-     * given to the kernel with a listing. */
+    /* When an inode was last changed through this mount, by hash. A listing does not give the kernel attributes that
+     * are older than that. */
     _Atomic uint64_t touched[CVFS_TOUCHED];
     /* When a directory of this hash was last listed here, and when its names were last looked up in sequence. */
     _Atomic uint64_t listed[CVFS_TOUCHED], scanned[CVFS_TOUCHED];
@@ -252,7 +254,8 @@ void cvfs_request_take_this(struct cvfs_request *r);     /* takes r, which must 
 void cvfs_request_cool(struct cvfs_request *r);          /* frees the memory of r's slot, except the head */
 /* Frees the part of the slot that r does not need. Call after n bytes were read and dispatched. */
 void cvfs_request_settle(struct cvfs_request *r, size_t n);
-/* True: r has its response and was no WRITE, so its thread keeps the slot for the next request. That takes no lock. */
+/* Lets r's thread keep the slot for its next request, which takes no lock. Returns true if it does: r has its
+ * response and was no WRITE. */
 bool cvfs_request_reuse(struct cvfs_request *r);
 void cvfs_request_unref(struct cvfs_request *r);
 void cvfs_request_end(struct cvfs_request *r); /* the operation drops its reference */
@@ -276,15 +279,15 @@ void cvfs_fill_caller(struct cvfs_request *r);
 
 /* Records that r has opened this handle. Call it before the response, and for a file on the library's thread. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
-/* Call before the backing id is closed and used again. */
+/* Clears a handle's passthrough backing id in the state file. Call it before that id is closed and used again. */
 void cvfs_row_forget_backing(struct cvfs *fs, uint64_t number);
 int cvfs_row_swap_append_error(struct cvfs *fs, uint64_t number, int code); /* returns the previous error */
 void cvfs_row_close(struct cvfs *fs, uint64_t number); /* the handle's number is invalid from now on */
-/* Returns a mark that changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
+/* Returns a number that changes whenever the file gets uncommitted writes, and when they are committed. Never 0. */
 uint32_t cvfs_row_mark(const struct cvfs *fs, uint64_t number);
 
-/* Returns where to record the next response of this listing; NULL: no place is left. cvfs_place_commit() makes the
- * record valid. */
+/* Returns the record in the state file that gets this listing's next position; NULL: none is left.
+ * cvfs_place_commit() makes the record valid. */
 struct cvfs_place *cvfs_place_next(struct cvfs *fs, uint64_t number, struct cvfs_handle *h);
 void cvfs_place_commit(struct cvfs *fs, uint64_t number, const struct cvfs_place *p);
 /* Restores the positions of listings; call after all handles were restored. Errors: -ENOMEM. */
@@ -303,12 +306,13 @@ bool cvfs_locks_interrupt(struct cvfs *fs, uint64_t unique);
 
 /* ---- cvfs_waiter.c ------------------------------------------------------------------------------------------------- */
 
-/* Makes a request that replaces r, which the caller ends with cvfs_request_end(). NULL: no row or no memory. */
+/* Moves a request that will wait long out of its slot: returns a copy on the heap, with a row in the state file. The
+ * caller ends r with cvfs_request_end(). NULL: no row or no memory. */
 struct cvfs_request *cvfs_waiter_new(const struct cvfs_request *r, const union cvfs_waiter_arg *arg);
 /* Restores a predecessor's waiting request; NULL: no memory. */
 struct cvfs_request *cvfs_waiter_of_row(struct cvfs *fs, uint32_t index);
 void cvfs_waiter_free_row(struct cvfs *fs, uint32_t index);
-/* Responds, with data if n is not 0. r may also be in a slot. */
+/* Responds to a request that waits on the heap or in a slot, with data if n is not 0. */
 void cvfs_waiter_reply(struct cvfs_request *r, int error, const void *p, size_t n);
 
 static inline bool cvfs_writes_content(const struct fuse_in_header *in)
@@ -321,7 +325,7 @@ static inline uint64_t cvfs_inode_of(const struct cvfs *fs, uint64_t node)
     return node == CVFS_ROOT_NODE ? fs->root : node & ~CVFS_NODE_LIFE;
 }
 
-/* Returns the kernel's node id for an inode. shown: the kernel gets the node id in an entry. */
+/* Returns the kernel's node id for an inode. shown: the id is being given to the kernel in a directory entry. */
 static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 {
     return inode == fs->root ? CVFS_ROOT_NODE : cvfs_node_id(&fs->nodes, inode, shown);
@@ -329,10 +333,11 @@ static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 
 /* ---- cvfs_reply.c: each ends the request ------------------------------------------------------------------------------ */
 
-/* Code 0: success without data; else any of our negative codes. */
+/* Responds with one of our negative error codes, or for code 0 with a success without data. */
 void cvfs_reply_error(struct cvfs_request *r, int code);
 void cvfs_reply_data(struct cvfs_request *r, const void *p, size_t n); /* p must be readable: see cvfs_ops_read.c */
-/* Responds with n bytes from r's slot: see cvfs_eof.h. */
+/* Responds to a READ with fewer bytes than it requested, from r's slot. The kernel takes that as the end of the
+ * file: see cvfs_eof.h. */
 void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n);
 void cvfs_reply_none(struct cvfs_request *r); /* r needs no response, or already has one */
 void cvfs_reply_vector(struct cvfs_request *r, const struct iovec *v, unsigned count);

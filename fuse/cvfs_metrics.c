@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The tables of a mount's metrics: see cvfs_metrics.h. */
+/* Defines the tables from which a mount exports its metrics: see cvfs_metrics.h. */
 #include "fuse/cvfs_metrics.h"
 
 const char *const cvfs_op_names[CVFS_OP_COUNT] = {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a mount counts: rows in fuse/cvfs_metrics.def, machinery in conf/metrics.h. */
+/* Declares a mount's metrics. fuse/cvfs_metrics.def has the rows, and conf/metrics.h the machinery. */
 #pragma once
 
 #include "conf/metrics.h"

@@ -290,14 +290,14 @@ void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes)
     if (!m->session || statx(AT_FDCWD, m->point, AT_STATX_DONT_SYNC, 0, &st) < 0) /* this statx sends no FUSE request */
         return;
     snprintf(path, sizeof(path), "/sys/class/bdi/%u:%u/read_ahead_kb", st.stx_dev_major, st.stx_dev_minor);
-    /* A disk's device number means that somebody has unmounted us. */
+    /* Leave the setting alone if the device is a disk: somebody has then unmounted us. */
     int fd cleanup(closep) = st.stx_dev_major ? -1 : open(path, O_WRONLY | O_CLOEXEC);
     if (fd < 0 || dprintf(fd, "%u\n", bytes >> 10) < 0)
         log_info("no access to %s: the kernel reads ahead by its default", path);
 }
 
-/* Returns whether fd lies in our mount, which another file system may cover. The path of the abort file has the number
- * of our device, also after a restart of the daemon. */
+/* Returns whether fd lies in our mount, which another file system may cover. It compares fd's device with the number
+ * in the path of our abort file, which is right also after a restart of the daemon. */
 static bool is_our_device(const struct cvfs_mount *m, int fd)
 {
     struct statx st;
@@ -310,8 +310,8 @@ static bool is_our_device(const struct cvfs_mount *m, int fd)
     return n >= length && memcmp(path + n - length, end, (size_t)length) == 0;
 }
 
-/* Uses fsconfig(2), because mount(2) would also set the flag of this one mount. Bind mounts copy that flag, and would
- * keep it for ever. */
+/* Changes the read-only flag of the file system, with fsconfig(2). mount(2) would also set the flag of this one
+ * mount, which bind mounts copy and would keep for ever. */
 int cvfs_mount_set_read_only(const struct cvfs_mount *m, bool read_only)
 {
     int root cleanup(closep) = open(m->point, O_PATH | O_CLOEXEC);

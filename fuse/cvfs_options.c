@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The section "fuse" of the configuration. Of a memory_bytes of 128 MiB, 48 go to read-ahead and gathered writes (12 at
- * most), 40 to the kernel's requests, 24 to writes in flight, and 16 to mapped pages. If only client.memory_bytes is
- * set, it replaces the 48.
+ * Defines and checks the section "fuse" of the configuration, and divides the mount's memory. Of a memory_bytes of 128
+ * MiB, 48 go to read-ahead and buffered writes (12 at most), 40 to the kernel's requests, 24 to writes in flight, and
+ * 16 to mapped pages. If only client.memory_bytes is set, it replaces the 48.
  */
 #include "fuse/cvfs_options.h"
 
@@ -22,8 +22,8 @@ static const struct option_def rows[] = {
 #include "conf/option_rows.h"
 };
 
-/* What fuse.mount_options may have. kernel: every libfuse3 and its fusermount3 know it and give it to the kernel; the
- * others are about access times, which we maintain ourselves. */
+/* The options that fuse.mount_options may have. kernel: every libfuse3 and its fusermount3 know the option, and pass
+ * it to the kernel. The others are about access times, which we maintain ourselves. */
 static const struct {
     const char *name;
     bool kernel;

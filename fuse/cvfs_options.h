@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Section "fuse" of curvine.yaml: cv-fuse: one mount. Rows: fuse/cvfs_options.def. */
+/* Declares the options of one mount: the section "fuse" of curvine.yaml. fuse/cvfs_options.def has the rows. */
 #pragma once
 
 #include "conf/options.h"
@@ -21,7 +21,7 @@ uint32_t cvfs_requests_max(const struct cvfs_options *o);
 /* How fuse.memory_bytes is shared out. Each part is a hard limit, so that none waits for memory of another. */
 struct cvfs_budget {
     uint64_t request_bytes; /* memory for the data of the kernel's requests */
-    uint64_t library_bytes; /* read-ahead from other hosts, and gathered writes */
+    uint64_t library_bytes; /* read-ahead from other hosts, and buffered writes */
     /* This amount counts twice: for copies in flight to a worker, and for the memory shared with it. */
     uint64_t write_bytes;
     uint64_t mapped_bytes; /* mapped pages of the worker's files */

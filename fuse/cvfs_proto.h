@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The kernel's FUSE protocol: the header of the build host, and definitions of our own for what newer kernels added.
- * The kernel offers each newer feature by a bit, so nothing here needs a newer kernel.
+ * Defines the parts of the FUSE protocol that the build host's kernel header may lack. The kernel offers each newer
+ * feature by a bit, so nothing here needs a newer kernel.
  */
 #pragma once
 
@@ -26,7 +26,8 @@
 #define CVFS_PASSTHROUGH          (1ull << 37) /* since Linux 6.9 */
 #define CVFS_ALLOW_IDMAP                                                                                               \
     (1ull << 40) /* since Linux 6.12. Only requests that create something then name their user and group */
-#define CVFS_CITES_KERNEL (1ull << 63) /* our own flag, not the kernel's: our requests have GROUP_KERNEL_CHECKED */
+/* Our own flag: requests tell the master that the kernel has checked groups (GROUP_KERNEL_CHECKED). */
+#define CVFS_CITES_KERNEL (1ull << 63)
 
 struct cvfs_backing_map {
     int32_t fd;
@@ -36,7 +37,8 @@ struct cvfs_backing_map {
 #define CVFS_IOC_BACKING_OPEN  _IOW(229, 1, struct cvfs_backing_map)
 #define CVFS_IOC_BACKING_CLOSE _IOW(229, 2, uint32_t)
 
-/* FUSE_INIT as of 5.17. Older headers, perhaps Red Hat 9's, have flags2 among the unused fields. */
+/* The request FUSE_INIT as of Linux 5.17. We define it since older headers, perhaps Red Hat 9's, have flags2 among
+ * the unused fields. */
 struct cvfs_init_in {
     uint32_t major, minor;
     uint32_t max_readahead;

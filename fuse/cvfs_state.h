@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The state file: what a daemon leaves to its successor. It is a memfd that the supervisor holds, and sparse: a part takes memory when
- * it is first used.
+ * Defines the state file, from which a new daemon continues a mount after a crash or an upgrade. It is a memfd that the
+ * supervisor holds, and sparse: a part takes memory when it is first used.
  *
- * The daemon may be killed between any two stores. So nothing here is a pointer, and one last store makes each record valid. A daemon
- * continues only a layout that it knows. Any change here, in client/session/client_resume_format.h or struct change_log
- * needs a new number. Only a field in the padding needs none, if earlier daemons may leave it as it is.
+ * The daemon may be killed between any two stores. So nothing here is a pointer, and one last store makes each record
+ * valid. A daemon continues only a layout that it knows. Any change here, in client/session/client_resume_format.h or
+ * struct change_log needs a new number. Only a new field in unused bytes needs none, if it does no harm that earlier
+ * daemons leave it as it is.
  */
 #pragma once
 
@@ -29,10 +30,11 @@
 
 /* The progress of the request in a slot. */
 struct cvfs_record {
-    _Atomic uint64_t unique; /* the request's number; if the slot has another, nothing has happened yet */
+    /* The request that this record is for; if the slot holds another, that one has not begun. */
+    _Atomic uint64_t unique;
     _Atomic uint64_t handle; /* the handle that the request has opened; 0: none */
     uint32_t faults;         /* how many daemons have crashed while they ran the request */
-    /* cvfs_row_mark() when an append began; 0: the request is no append, or the daemon was older. */
+    /* The result of cvfs_row_mark() when an append began; 0: the request is no append, or the daemon was older. */
     uint32_t append_mark;
     struct resume_change change;
 };
@@ -64,7 +66,8 @@ struct cvfs_waiter_row {
     } arg;
 };
 
-/* Where a listing stands: the names of its last response. The kernel continues after any of them, or after the name before them. */
+/* The position of a directory listing: the names of its last response. The kernel may continue after any of them, or
+ * after the name before them. */
 struct cvfs_place {
     /* cookies: of the name before the response; of the response's first name; the highest given out. */
     uint64_t before, first, last;
@@ -79,7 +82,7 @@ struct cvfs_state {
     uint64_t slot_bytes;
     uint64_t root, features; /* the mounted inode; the flags that FUSE_INIT has negotiated */
     uint32_t write_max;
-    uint32_t shown_ms; /* for this long the kernel may cache what a daemon gave it */
+    uint32_t shown_ms; /* for how long the kernel may cache what any daemon gave it */
     uint32_t has_log;  /* some daemon has used delegations */
     /* No slot, handle or waiter row above these counts was ever used. */
     _Atomic uint32_t slots_used, handles_used, waiters_used;
@@ -127,7 +130,7 @@ static inline uint8_t *cvfs_state_slot(struct cvfs_state *s, uint32_t number)
     return (uint8_t *)s + CVFS_SLOTS_AT + s->slot_bytes * number;
 }
 
-/* Raises *used before row `index` is used. */
+/* Raises the high-water mark *used to cover row `index`. Call it before the row is used. */
 static inline void cvfs_state_use(_Atomic uint32_t *used, uint32_t index)
 {
     for (uint32_t was = atomic_load_explicit(used, memory_order_relaxed); was <= index;)

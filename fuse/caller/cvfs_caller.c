@@ -13,8 +13,8 @@
 #define FATTR_CLEARS_SETID (1u << 11) /* FATTR_KILL_SUIDGID */
 #define OPEN_CLEARS_SETID  1u         /* FUSE_OPEN_KILL_SUIDGID, in the second word of fuse_open_in */
 
-/* Returns whether cached ids will do. A process may have changed its user a moment ago, but for most requests missing
- * that is harmless. */
+/* Returns whether the caller's ids may come from the cache. A process may have changed its user a moment ago, but
+ * for most requests it is harmless to miss that. */
 static bool may_be_earlier_user(const struct cvfs_request *r)
 {
     switch (r->in->opcode) {

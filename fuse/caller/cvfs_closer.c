@@ -97,8 +97,8 @@ static int has_descriptor(uint32_t thread, uint64_t inode, uint64_t position)
     return found;
 }
 
-/* May the process or a child still have a writing descriptor? A shell keeps a copy, and a launcher has given one to its
- * child. True if we cannot find out. */
+/* Returns whether the process or a child may still have a descriptor that writes the file. A shell keeps a copy, and
+ * a launcher has given one to its child. True if we cannot find out. */
 static bool may_stay_open(uint32_t thread, uint64_t inode, unsigned generation)
 {
     char children[1024], file[48];
@@ -124,8 +124,8 @@ uint32_t cvfs_closer_flush(struct cvfs_closer *c, uint32_t thread, uint64_t inod
                                                                           : CLIENT_FLUSH_BY_OTHER;
     c->closed = true;
     const uint64_t size = atomic_exchange(&c->stretched_to, 0);
-    if (size &&
-        (!c->follows_writers || has_descriptor(thread, inode, size) > 0)) /* Python keeps a descriptor per mapping */
+    /* Python keeps a descriptor for each mapping, so this close may not be the last. */
+    if (size && (!c->follows_writers || has_descriptor(thread, inode, size) > 0))
         return CLIENT_FLUSH_BY_OTHER;
     c->mapped = false;
     if (c->follows_writers && c->truncated && !c->has_written && !may_stay_open(thread, inode, 0))

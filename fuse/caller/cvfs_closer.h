@@ -10,7 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The state of one handle. All zero: each FLUSH counts as the opener's, as for a handle of an earlier daemon. */
+/* What is known about the processes that use one handle. All zero: each FLUSH counts as the opener's, as for a
+ * handle of an earlier daemon. */
 struct cvfs_closer {
     uint32_t opener;
     bool follows_writers;    /* a close by the last writer finalizes the file, as the opener's does */
@@ -18,10 +19,12 @@ struct cvfs_closer {
     _Atomic bool writer_is_other;
     _Atomic bool unflushed;
     _Atomic bool has_written;
-    _Atomic bool truncated;        /* the file was truncated or created through this handle */
-    _Atomic bool is_program;       /* the handle's syncs do not come from an NFS server */
-    _Atomic bool closed, mapped;   /* the opener has flushed; a mapping has written since the last finalization */
-    _Atomic uint64_t stretched_to; /* the end of the handle's only write, if that was a CVFS_WRITES_STRETCH; else 0 */
+    _Atomic bool truncated;  /* the file was truncated or created through this handle */
+    _Atomic bool is_program; /* the handle's syncs do not come from an NFS server */
+    /* The opener has closed a descriptor; a mapping has written since the last finalization. */
+    _Atomic bool closed, mapped;
+    /* Where the handle's only write ended, if that write just set the size (CVFS_WRITES_STRETCH); else 0. */
+    _Atomic uint64_t stretched_to;
 };
 
 /* The kinds of writes. STRETCH is a single byte after the start, through a descriptor that can be mapped: NumPy gives a

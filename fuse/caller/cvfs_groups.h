@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Supplementary groups of the calling process. The kernel's requests carry uid and gid only; the rest is read from
- * /proc/PID/status and kept for a second. A process that changes its groups is seen with the old ones until then. On a
- * mount that allows id maps, most requests lack uid and gid, too.
+ * Finds the supplementary groups of the process that sent a request. The kernel's requests carry uid and gid only; the
+ * rest is read from /proc/PID/status and kept for a second. A process that changes its groups is seen with the old ones
+ * until then. On a mount that allows id maps, most requests lack uid and gid, too.
  */
 #pragma once
 

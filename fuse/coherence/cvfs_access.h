@@ -21,7 +21,7 @@ enum cvfs_access {
     CVFS_ACCESS_FIXED, /* we may not change the read-only flag */
 };
 
-/* May this NOTICE_ALL stand for a change that the mount has to follow? Any thread. */
+/* Returns whether this NOTICE_ALL may mean that the mount's attachment has become read-only or writable. Any thread. */
 bool cvfs_access_is_in_doubt(const struct cvfs *fs, const struct rec_notice *n);
 /* Queries the leader whether the top directory is writable, and sets the read-only flag. It blocks. One thread at a
  * time. */

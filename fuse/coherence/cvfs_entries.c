@@ -6,7 +6,7 @@
 #include "base/hash.h"
 #include "base/cleanup.h"
 
-#define SLOW_CALLER_NS NS_PER_S /* the kernel counts a timeout from when the caller runs again */
+#define SLOW_CALLER_NS NS_PER_S /* a margin, since the kernel counts a timeout from when the caller runs again */
 /* Expiry times are rounded up, so threads rarely write the time of a directory. */
 #define ROUND_UP_NS           ((1ull << 24) - 1)
 #define SAME_TIME_NS          NS_PER_S
@@ -100,8 +100,9 @@ void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t n
         t->uncached_until_ns = now_ns + UNCACHED_MOUNT_NS;
 }
 
-/* Notes that a rename begins. The kernel renews an entry without the directory's lock, and that must not extend the
- * entry during the rename. */
+/* Notes that a rename begins, and gives the new name the old one's expiry. Until it ends, the directory's entries
+ * get no timeout: the kernel renews an entry without the directory's lock, and that must not extend the entry that
+ * moves. */
 void cvfs_entries_move_begin(struct cvfs_entries *t, struct cvfs_name from, struct cvfs_name to)
 {
     directory_of(t, from.directory)->moves++;

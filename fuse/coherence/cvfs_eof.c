@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The bookkeeping of a file's end in the kernel's page cache: see cvfs_eof.h. */
+/* Tracks what the kernel takes for a file's size, and where its pages may hold zeros from a short READ. cvfs_eof.h
+ * explains why. */
 #include "fuse/coherence/cvfs_eof.h"
 
 #include <assert.h>
@@ -7,7 +8,8 @@
 
 #include "base/cleanup.h"
 
-/* This long after a lowered size, a READ beyond size_max means that our bound is wrong. */
+/* For this long after the size was lowered, a read-ahead beyond size_max counts as an old one. Later it shows that
+ * size_max is wrong. */
 #define OLD_READS_NS (10 * NS_PER_S)
 #define REPEAT_NS    (250 * NS_PER_MS) /* the time that the kernel gets to repeat a refused READ */
 
@@ -138,7 +140,8 @@ int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t requested,
 {
     const uint64_t end = offset + got, page = (uint32_t)getpagesize();
     assert(got < requested);
-    /* Read-ahead stays below the kernel's size. A single page need not: before Linux 5.16, a read at the end requests the next one. */
+    /* A read-ahead stays below the kernel's size, so it shows how large that is. A READ of a single page does not:
+     * before Linux 5.16, a read at the end requests the next page. */
     if (requested > page && now_ns < e->old_reads_until_ns && offset + requested >= e->size_max + page)
         return -EINTR;
     if (requested > page)

@@ -1,19 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks the end of one open file in the kernel's page cache. The kernel pads a short response to a READ with zeros,
- * and only its idea of the file's size hides them from programs. When another host changes the size, that can fail in
- * two ways (fs/fuse/file.c and inode.c):
+ * Tracks the end of one open file in the kernel's page cache. The kernel fills the rest of the page with zeros
+ * (*padding*) when a READ returns fewer bytes than it requested (a *short READ*), and only its idea of the file's size
+ * hides them from programs. When another host changes the size, that can fail in two ways (fs/fuse/file.c and inode.c):
  *
- *  1. The kernel's size is too large. So we refuse a short READ until a probe has lowered that size (cvfs_size.h).
- *  2. New attributes raise the size before the kernel drops its pages (fuse_change_attributes). So they must not pass the padding.
+ *  1. The kernel's size is too large. So we refuse a short READ until a helper process, the probe, has lowered that
+ *     size (cvfs_size.h).
+ *  2. New attributes raise the size before the kernel drops its pages (fuse_change_attributes). So their size must not
+ *     reach into the padding.
  *
- * The kernel also ignores attributes that were requested before an invalidation, and a read would then end at an older size. So we
- * raise its size ourselves after a drop, before the change is acknowledged (cvfs_notification.h).
+ * The kernel also ignores attributes that were requested before an invalidation, and a read would then end at an older
+ * size. So we raise its size ourselves after dropping its pages, before the change is acknowledged
+ * (cvfs_notification.h).
  *
- * Where no probe reaches the mount, the short READ itself lowers the size. The kernel follows it only if nothing updates or invalidates
- * the inode's attributes while the READ is under way (fuse_read_update_size). So such a READ *pauses* the file: our responses to
- * writes wait. A READ that may be older than the last update is refused, and the kernel repeats it within the pause. From our response
- * until the reader wakes up, invalidations wait too.
+ * Where no probe reaches the mount, the short READ itself lowers the size. The kernel follows it only if nothing
+ * updates or invalidates the inode's attributes while the READ is under way (fuse_read_update_size). So such a READ
+ * *pauses* the file: our responses to writes wait. A READ that may be older than the last update is refused, and the
+ * kernel repeats it within the pause. From our response until the reader wakes up, invalidations wait too.
  *
  * This is only the bookkeeping. The lock of the file's node guards it (cvfs_node.h).
  */
@@ -27,10 +30,11 @@
 #define CVFS_EOF_NONE    UINT64_MAX
 #define CVFS_EOF_UNKNOWN ((uint64_t)INT64_MAX) /* a size that stands for any size in the kernel */
 
-/* The fault model: a thread stalls inside the kernel for at most this long, before its request or after our response. */
+/* We assume that a thread stalls inside the kernel for at most this long, before its request or after our response. */
 #define CVFS_STALL_NS NS_PER_S
 
-/* A request, by its thread and its number. Later requests have higher numbers (fuse_get_unique). */
+/* Identifies a request of the kernel by its thread and its number. Later requests have higher numbers
+ * (fuse_get_unique). */
 struct cvfs_call {
     uint32_t tid; /* 0: the kernel has not named the thread, or the thread does not wait for the response */
     uint64_t unique;
@@ -42,27 +46,32 @@ struct cvfs_eof {
     uint64_t size_min;  /* a lower bound of the kernel's size, since we last raised it */
     uint64_t size_max;  /* an upper bound of the kernel's size */
     uint64_t size_sent; /* the kernel has this size, unless it has ignored our attributes */
-    /* A writer may yet wake up and raise the size to this value. Only a probe (cvfs_probe.h) waits for that. */
+    /* A writer that has its response may still wake up and raise the kernel's size to this value. Only a probe
+     * (cvfs_probe.h) waits for such a writer. */
     uint64_t written_max;
     uint64_t padded; /* from this offset on, the kernel's pages may hold zeros from a short READ; or CVFS_EOF_NONE */
     uint64_t padded_before_drop; /* as `padded`, for the zeros that the running invalidation removes */
-    /* Until this time, read-ahead beyond size_max may predate the last lowering of size_max. */
+    /* Until this time, a read-ahead beyond size_max may be an old one, sent before size_max was last lowered. */
     uint64_t old_reads_until_ns;
-    /* The kernel's size may have risen to this value, although the probe (cvfs_probe.h) finds less. */
+    /* The kernel's size may have risen to this value during the running probe (cvfs_probe.h), even if that finds
+     * less. */
     uint64_t probe_max;
     uint64_t probe_goal; /* the true size, as last seen during the probe (cvfs_probe.h), or CVFS_EOF_NONE */
     uint64_t truncation; /* the number of the last request that truncates */
     bool drop_queued;    /* an invalidation of the zero-filled pages is queued */
     bool dropping, truncating;
-    bool size_is_late; /* size_due comes from a change that is acknowledged already */
+    bool size_is_late; /* size_due comes from another host's change that we have already acknowledged */
     bool probing;
 
-    /* A READ that arrives before one of these two times may be older than an update of the attributes. */
+    /* A READ that arrives before one of the next two times may have begun before the kernel's last update of the
+     * attributes. The kernel would then ignore the size that it shows. */
     uint64_t updated_until_ns; /* set when a call of this host updates the attributes */
     /* Set when we invalidate the attributes. Dropping all pages resets it, since that waits for the older READs. */
     uint64_t invalidated_until_ns;
-    uint64_t full_drop_until_ns; /* the value that the running invalidation of all pages gave invalidated_until_ns */
-    struct cvfs_call updater;    /* the last call that updated the attributes, if its thread has made all recent ones */
+    /* The value of invalidated_until_ns when the running invalidation of all pages began. */
+    uint64_t full_drop_until_ns;
+    /* The last call that updated the attributes; its tid is 0 if several threads did so lately. */
+    struct cvfs_call updater;
     uint64_t paused_until_ns;
     bool is_lowering;                   /* a reader has its short response, and lowers the size when it wakes up */
     uint32_t reader_tid, reader_handle; /* the reader that lowers the size, by thread and by handle (cvfs_node.h) */
@@ -105,13 +114,13 @@ bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 /* Notes the kernel's size, as a probe (cvfs_probe.h) has read it without waiting for writes or truncations. */
 void cvfs_eof_found(struct cvfs_eof *e, uint64_t size);
 
-/* Decides on a READ of pages that has found fewer bytes than it requested. Returns 0: respond before unlocking. Errors:
- * -EINTR: refuse the READ with that. */
+/* Decides whether a READ into the page cache may return fewer bytes than it requested. Returns 0: respond before
+ * unlocking the node. Errors: -EINTR the kernel's size may be too large, so refuse the READ with that. */
 int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t requested, uint32_t got, uint64_t now_ns);
 
 /* ---- mounts that no probe (cvfs_probe.h) can reach ---- */
 
-/* Notes that a call of this host gets its response, and then makes the kernel update the attributes. */
+/* Notes that a call of this host is getting its response, after which the kernel updates the file's attributes. */
 void cvfs_eof_updated(struct cvfs_eof *e, struct cvfs_call call, uint64_t now_ns);
 /* Notes that we invalidate the attributes. */
 void cvfs_eof_invalidated(struct cvfs_eof *e, uint64_t now_ns);
@@ -121,11 +130,11 @@ bool cvfs_eof_is_paused(const struct cvfs_eof *e, uint64_t now_ns);
  * then. */
 bool cvfs_eof_is_lowering(const struct cvfs_eof *e, uint64_t now_ns);
 
-/* Holds back our responses to the file's writes for a short READ. The READ can lower the size if it has arrived at the
- * returned time or later. */
+/* Holds back our responses to the file's writes, so that a short READ can lower the kernel's size. Returns the time
+ * from which an arriving READ can do so. */
 uint64_t cvfs_eof_pause(struct cvfs_eof *e, struct cvfs_call read, uint64_t now_ns);
-/* Notes that a short READ lowers the kernel's size to `end`. Read-ahead does so within our response, and has no handle
- * here. For other READs, writes stay held back. */
+/* Notes that a short READ lowers the kernel's size to `end`. For read-ahead, `handle` is 0: the kernel lowers the
+ * size while it takes our response. For other READs, writes stay held back until the reader has woken up. */
 void cvfs_eof_lower(struct cvfs_eof *e, uint64_t end, uint32_t tid, uint32_t handle, uint64_t now_ns);
 /* Notes that a reader's READ has returned, because its thread makes another call, or its handle is closed. */
 void cvfs_eof_returned(struct cvfs_eof *e, uint32_t caller);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The queues and threads that invalidate the kernel's names, attributes and pages: see cvfs_forget.h. */
+/* Invalidates the kernel's cached names, attributes and pages, through queues and threads of its own: see
+ * cvfs_forget.h. */
 #include <errno.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -11,18 +12,20 @@
 #include "fuse/cvfs_internal.h"
 
 #define ATTRIBUTES_ONLY (-1) /* the offset that invalidates attributes and no pages */
-/* Several threads, because a directory stays locked while a lookup in it waits for its store. */
+/* Several threads invalidate names, because a directory stays locked while a lookup in it waits for its store. */
 #define NAME_THREADS    8
 #define PARTIAL_THREADS 3
-/* Polling is frequent, because two hosts that write one file may wait for each other's invalidations. */
+/* How often to check for an invalidation that a locked page holds up. It is frequent, because two hosts that write
+ * one file may wait for each other's invalidations. */
 #define POLL_NS (5 * NS_PER_MS)
-/* The pause before a partial invalidation is retried; it can meet a page that was locked just then. */
+/* The pause before an invalidation that skips locked pages is retried. It may have met a page that was locked just
+ * then. */
 #define RETRY_NS (200 * NS_PER_MS)
 /* After this wait, an invalidation is urgent and skips the pages of READs; well within a lease. */
 #define READS_NS NS_PER_S
 
-/* For how many responses a directory stays uncached. The kernel does not say when it has applied a response. It has
- * applied one of this many, unless as many callers wait at once. */
+/* For how many responses a directory's attributes stay uncached. The kernel does not say when it has applied a
+ * response. But it has applied at least one of this many, unless as many callers wait at once. */
 #define UNCACHED_RESPONSES 256
 
 struct work {
@@ -31,10 +34,10 @@ struct work {
     uint64_t queued_ns, partial_ns; /* partial_ns: when an invalidation that skips locked pages may begin */
     uint64_t expires_ns; /* when the name's entry expires. Without a name, the request only waits until then */
     bool begun;
-    bool follows_access;          /* the work updates the read-only flag (cvfs_access.h), and invalidates nothing */
-    bool only_waits;              /* the work only waits until the file's writes are no longer held back (cvfs_eof.h) */
-    bool lowers;                  /* the work lowers the kernel's size after it has invalidated the pages */
-    bool passed;                  /* a partial invalidation has left no old page readable */
+    bool follows_access; /* the work updates the read-only flag (cvfs_access.h), and invalidates nothing */
+    bool only_waits;     /* the work only waits until the file's writes are no longer held back (cvfs_eof.h) */
+    bool lowers;         /* the work lowers the kernel's size after it has invalidated the pages */
+    bool passed;         /* no old page is readable any more, since an invalidation has skipped the locked ones */
     struct cvfs_request *request; /* the request that waits for this work; may be NULL */
     uint32_t name_bytes;          /* the length of the name; 0: the work is about pages */
     char name[];
@@ -86,9 +89,9 @@ static void notify_size(const struct cvfs *fs, uint64_t inode, uint64_t size, in
         log_debug("the kernel refused a size: %s", strerror(-r));
 }
 
-/* As cvfs_node_lock(), but waits until is_so() is false for the file. */
-static struct cvfs_eof *lock_unless(struct cvfs_forget_thread *t, uint64_t inode,
-                                    bool (*is_so)(const struct cvfs_eof *e, uint64_t now_ns))
+/* As cvfs_node_lock(), but first waits until is_so() is false for the file, or the thread is stopped. */
+static struct cvfs_eof *lock_node_when_not(struct cvfs_forget_thread *t, uint64_t inode,
+                                           bool (*is_so)(const struct cvfs_eof *e, uint64_t now_ns))
 {
     for (bool waits = true;; waits = thread_sleep(&t->thread, clock_ns() + NS_PER_MS)) {
         struct cvfs_eof *e = cvfs_node_lock(&t->fs->nodes, inode);
@@ -98,12 +101,12 @@ static struct cvfs_eof *lock_unless(struct cvfs_forget_thread *t, uint64_t inode
     }
 }
 
-/* Raises the kernel's size of the file if that is due, and returns whether it did. That leaves an empty page, whose
- * READ the kernel would not retry. */
+/* Raises the kernel's size of the file if that is due, and returns whether it did. The caller must then drop the
+ * pages: raising leaves an empty page, whose READ the kernel would not retry. */
 static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
 {
     struct cvfs *fs = t->fs;
-    struct cvfs_eof *e = lock_unless(t, inode, cvfs_eof_is_lowering);
+    struct cvfs_eof *e = lock_node_when_not(t, inode, cvfs_eof_is_lowering);
     const uint64_t size = e ? cvfs_eof_raise_begin(e, clock_ns()) : 0;
     cvfs_node_unlock(&fs->nodes, inode);
     if (!size)
@@ -117,7 +120,7 @@ static bool raise_size(struct cvfs_forget_thread *t, uint64_t inode)
 static bool drop_pages(struct cvfs_forget_thread *t, uint64_t inode, uint64_t offset)
 {
     struct cvfs *fs = t->fs;
-    struct cvfs_eof *e = lock_unless(t, inode, cvfs_eof_is_lowering);
+    struct cvfs_eof *e = lock_node_when_not(t, inode, cvfs_eof_is_lowering);
     if (e)
         offset = cvfs_eof_drop_begin(e, offset, clock_ns());
     cvfs_node_unlock(&fs->nodes, inode);
@@ -166,14 +169,15 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
         return w->request->then(w->request);
     }
     if (w->only_waits) {
-        struct cvfs_eof *e = lock_unless(t, w->inode, cvfs_eof_is_paused);
+        struct cvfs_eof *e = lock_node_when_not(t, w->inode, cvfs_eof_is_paused);
         if (e)
             cvfs_eof_updated(e, (struct cvfs_call){0}, clock_ns());
         cvfs_node_unlock(&fs->nodes, w->inode);
         return w->request->then(w->request);
     }
     if (drop_pages(t, w->inode, w->offset))
-        /* The zeros of that short READ may be at the old end, and would hold the new size back. */
+        /* A READ came up short during the invalidation, so drop again. Its zeros may lie at the old end, and would
+         * keep us from raising the size. */
         drop_pages(t, w->inode, w->offset);
     if (raise_size(t, w->inode))
         drop_pages(t, w->inode, 0);
@@ -211,7 +215,7 @@ static void wake_idle_thread(const struct cvfs_forget_queue *q)
         thread_wake(&idle->thread);
 }
 
-/* Does the kernel show nothing old any more, although this work is unfinished? */
+/* Returns whether this unfinished work can count as done, because the kernel shows nothing old any more. */
 static bool is_harmless(const struct work *w, uint64_t now)
 {
     return w->name_bytes ? now >= w->expires_ns : w->passed;
@@ -241,7 +245,8 @@ static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
     if (w) {
         w->begun = true;
         t->inode = w->inode;
-        if (!done || done->inode != w->inode) /* otherwise nothing has become free, and the queue may be long */
+        /* With the same inode no other work has become free, so spare the search of a long queue. */
+        if (!done || done->inode != w->inode)
             wake_idle_thread(q);
     }
     report_progress(&t->fs->notify, q);
@@ -317,7 +322,8 @@ static const struct work *first_slow(const struct cvfs_forget_queue *q, uint64_t
     return NULL;
 }
 
-/* A thread for invalidations that skip locked pages. The first such thread polls often. The others stand in for it. */
+/* The main function of a thread for invalidations that skip locked pages. The first such thread polls often. The
+ * others poll seldom, and take over while it is blocked. */
 static void *run_partial(void *arg)
 {
     struct cvfs_forget_thread *t = arg;
@@ -410,8 +416,8 @@ uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, stru
     return until_ns;
 }
 
-/* Runs then(r) at until_ns. The threads for names may all wait for this request. The root has no pages, so such waits
- * share one of the other threads. */
+/* Runs then(r) at until_ns. It uses a thread for pages, since those for names may all be waiting for this request.
+ * The work is queued for the root, which has no pages, so all such waits share one thread. */
 void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(struct cvfs_request *r))
 {
     const struct work w = {.inode = CURVINE_ROOT, .expires_ns = until_ns, .passed = true, .request = r};
@@ -464,13 +470,14 @@ void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
 {
     cvfs_node_set_uncached(&fs->nodes, directory, UNCACHED_RESPONSES);
     if (forget_inode(fs, cvfs_node_of(fs, directory, false), ATTRIBUTES_ONLY, 0, 0) < 0)
-        cvfs_node_set_uncached(&fs->nodes, directory, 0); /* no FORGET would free the entry */
+        /* The kernel lacks the directory, so no FORGET would free our entry. */
+        cvfs_node_set_uncached(&fs->nodes, directory, 0);
 }
 
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size)
 {
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    invalidate_attributes(fs, inode, e); /* invalidating the pages does so too, but later */
+    invalidate_attributes(fs, inode, e); /* at once, although the queued invalidation of pages does so too */
     const bool lowers = e && size < e->size_max;
     cvfs_node_unlock(&fs->nodes, inode);
     return queue(fs, &(struct work){.inode = inode, .lowers = lowers}, TEXT(""));
@@ -488,7 +495,7 @@ void cvfs_forget_pages(struct cvfs_request *r, uint64_t offset, void (*then)(str
 void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
 {
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    /* A needless invalidation would make us refuse READs. */
+    /* Raise the size only if the kernel's may be lower, since a needless invalidation would make us refuse READs. */
     if (e && !e->size_due && (size > e->size_min || e->raising))
         e->size_due = size;
     if (e && e->size_due && !e->truncating && cvfs_node_opens(&fs->nodes, inode) == 1) {
@@ -500,14 +507,14 @@ void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
         e->size_is_late = true;
         queue(fs, &(struct work){.inode = inode}, TEXT(""));
     }
-    if (!e || e->size_max <= size) /* otherwise the open checks the size next */
+    if (!e || e->size_max <= size) /* if the kernel's size may be too large, the open checks it next instead */
         invalidate_attributes(fs, inode, e);
     cvfs_node_unlock(&fs->nodes, inode);
 }
 
-/* Returns the size to send with these attributes. If it would expose zeros after a short READ, we invalidate first: the
- * kernel ignores attributes that were requested before that. If that is held back (cvfs_eof.h), the file shows its
- * older size. */
+/* Returns the size to send with these attributes. If that size would expose the zeros after a short READ, we first
+ * invalidate the attributes, since the kernel then ignores this response. While invalidations are held back
+ * (cvfs_eof.h), we send the file's older size instead. */
 uint64_t cvfs_forget_padding(struct cvfs *fs, const struct curvine_attr *attr)
 {
     uint64_t size = attr->size;

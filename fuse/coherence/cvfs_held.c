@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The thread that reports which directories the kernel holds: see cvfs_held.h. */
+/* Runs the thread that tells the leader which directories the kernel still has in memory: see cvfs_held.h. */
 #include "fuse/coherence/cvfs_held.h"
 
 #include "base/bytes.h"

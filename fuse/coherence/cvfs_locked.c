@@ -21,7 +21,7 @@ bool cvfs_locked_end(struct cvfs_request *r)
     return atomic_exchange(&r->locked.state, UNLOCKED) == SKIPPED;
 }
 
-static int skip(struct cvfs_request *r, uint64_t inode, bool skips_reads, struct buf *ranges)
+static int skip_locked_range(struct cvfs_request *r, uint64_t inode, bool skips_reads, struct buf *ranges)
 {
     const uint64_t page = (uint32_t)getpagesize();
     uint8_t state = r->locked.state;
@@ -49,7 +49,7 @@ int cvfs_locked_skip(struct cvfs *fs, uint64_t inode, bool skips_reads, struct b
         const uint64_t unique = r->unique;
         if (r->locked.state == UNLOCKED || !unique || !cvfs_request_ref_unique(r, unique))
             continue;
-        error = skip(r, inode, skips_reads, ranges);
+        error = skip_locked_range(r, inode, skips_reads, ranges);
         cvfs_request_unref(r);
     }
     if (ranges->n)

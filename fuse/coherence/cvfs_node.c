@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The mount's table of inodes (cvfs_node.h): a hash table in shards, each with its lock. */
+/* Tracks what the kernel has cached of each open inode, in a hash table with a lock for each shard: see cvfs_node.h. */
 #include "fuse/coherence/cvfs_node.h"
 
 #include <assert.h>
@@ -18,7 +18,7 @@
 #define BUCKETS_MIN 64u
 #define SIZE_WAYS   4u
 
-/* The kernel's size of this file is at most size_max. While the file has readers, its cvfs_eof counts instead. */
+/* An upper bound of the kernel's size of one file. While the file has readers, its cvfs_eof has the bound instead. */
 struct cvfs_size_row {
     uint64_t inode, size_max;
 };
@@ -38,7 +38,7 @@ struct cvfs_node {
     uint16_t life;        /* how often the directory was removed here; part of its node id */
     bool is_back;         /* the kernel has looked the directory up again after a removal */
     uint8_t truncations;  /* truncations by this host that have no response yet */
-    uint16_t uncached;    /* this many more responses with the directory's attributes may not be cached */
+    uint16_t uncached;    /* the kernel may not cache the directory's attributes from this many more responses */
     uint32_t truncator;   /* the caller of the last truncation; 0: it is unknown, or there are several */
     uint64_t truncated_by_ns; /* see cvfs_node_truncated_by_ns() */
 };
@@ -380,7 +380,8 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
     bool outdated = node && node->readers && (node->version != version || node->readers_version != version);
     if (outdated && node->eof)
         node->eof->size_due = size;
-    /* The kernel adds each append to its own size, so any excess grows with the file. */
+    /* A file that only has writers here has shrunk, so the kernel's size becomes unknown. The kernel adds each
+     * append to its own size, so any excess grows with the file. */
     if (node && node->opens && !node->readers && version && size < *size_max_of(n, inode))
         cvfs_node_report_size(n, inode, CVFS_EOF_UNKNOWN);
     pthread_mutex_unlock(&s->lock);
@@ -467,8 +468,9 @@ void cvfs_node_raise_end(struct cvfs_nodes *n, uint64_t inode)
     cvfs_node_unlock(n, inode);
 }
 
-/* Notes that a truncation begins. It waits while we raise the kernel's size, which must not come after the truncation.
- * A raise that takes long has set the size already, and waits for a page, perhaps for our response. */
+/* Notes that a truncation begins. It first waits up to a second while we raise the kernel's size, since the raise
+ * must not land after the truncation. A raise that takes longer has already set the size, and only waits for a page,
+ * perhaps for our response. */
 void cvfs_node_truncating(struct cvfs_nodes *n, uint64_t inode, uint64_t unique)
 {
     struct cvfs_node_shard *s = shard_of(n, inode);
@@ -515,7 +517,7 @@ void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, uint32_t caller, 
     }
     if (e && attr)
         cvfs_eof_truncated(e, attr->size, now);
-    if (attr) /* the kernel takes the size of the caller that wakes up last */
+    if (attr) /* of overlapping truncations, the kernel keeps the size of the caller that wakes up last */
         *size_max = overlaps ? CVFS_EOF_UNKNOWN : attr->size;
     cvfs_node_unlock(n, inode);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The mount's table of inodes that are open here, or were open and are still cached by the kernel. It has:
+ * Tracks what the kernel has cached of each inode that is open here, or was open and is still in the kernel. An entry
+ * has:
  *
  *  - the version of the content at the last open: when it has not changed, the kernel keeps the pages it has;
  *  - where the kernel believes the file to end, while it is open for reading;
@@ -64,8 +65,9 @@ void cvfs_nodes_fini(struct cvfs_nodes *n);
  * us of a page that is changed there, so we would call it a hole (SEEK_DATA), and cp would leave it out. When pages are
  * not kept, the kernel first writes such ones back. Errors: -ENOMEM. Any thread, like all below. */
 int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, bool *ret_keep);
-/* A request has come for a descriptor that was opened at this version, so the kernel has dropped the older pages. Until then each open
- * drops them: a second program could read them before the first has woken up. */
+/* Notes that a request has come for a descriptor that was opened at this version, which proves that the kernel has
+ * dropped the older pages. Until then each open drops them: a second program could read them before the first has
+ * woken up. */
 void cvfs_node_opened(struct cvfs_nodes *n, uint64_t inode, uint64_t version);
 /* Set and get when a worker last delivered the first byte of this open inode; 0: never. */
 void cvfs_node_set_checked(struct cvfs_nodes *n, uint64_t inode, uint64_t now_ns);
@@ -85,12 +87,12 @@ void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode);
  * entry. */
 uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
-/* The kernel may not cache this directory's attributes from this many more responses (cvfs_notify.h). shown: count one
- * of them. */
+/* Set and query whether the kernel may not cache this directory's attributes (cvfs_notify.h). That lasts for
+ * `responses` more responses. shown: count one of those responses. */
 void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t responses);
 bool cvfs_node_is_uncached(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
-/* The kernel forgot the inode. */
+/* Handles the kernel's FORGET of the inode. */
 void cvfs_node_forget(struct cvfs_nodes *n, uint64_t inode);
 
 /* Notes that another host has changed the inode, whose content has this version and size now. True: it is open, and the
@@ -100,7 +102,7 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
 /* Notes that the kernel may have any size for this file, which is about to be opened. */
 void cvfs_node_doubt_size(struct cvfs_nodes *n, uint64_t inode);
 
-/* Notes that a call of this host gets its response, and then makes the kernel update the file's attributes
+/* Notes that a call of this host is getting its response, after which the kernel updates the file's attributes
  * (cvfs_eof.h). */
 void cvfs_node_updated(struct cvfs_nodes *n, uint64_t inode);
 
@@ -111,7 +113,7 @@ void cvfs_node_returned(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
  * anyway. */
 bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode);
 
-/* The mode of an inode was changed. */
+/* Notes the inode's current mode, if it is open. */
 void cvfs_node_note_mode(struct cvfs_nodes *n, const struct curvine_attr *attr);
 
 /* The last known mode of an open inode; 0: not open. */
@@ -126,8 +128,8 @@ void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode);
 uint32_t cvfs_node_opens(struct cvfs_nodes *n, uint64_t inode);
 /* Notes that the kernel gets this size of a file that has no reader. */
 void cvfs_node_report_size(struct cvfs_nodes *n, uint64_t inode, uint64_t size);
-/* Returns by when the kernel has applied this host's last truncation, if threads stall for at most CVFS_STALL_NS. 0: it
- * has for certain. */
+/* Returns the time by which the kernel has applied this host's last truncation, if threads stall for at most
+ * CVFS_STALL_NS. 0: it has certainly applied it. */
 uint64_t cvfs_node_truncated_by_ns(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_truncation_followed(struct cvfs_nodes *n, uint64_t inode);
 void cvfs_node_returned_locked(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
@@ -151,5 +153,5 @@ struct cvfs_page_write {
 };
 void cvfs_node_write_begin(struct cvfs_nodes *n, struct cvfs_page_write *w, uint32_t tid);
 void cvfs_node_write_end(struct cvfs_nodes *n, struct cvfs_page_write *w); /* the caller takes over w->reads */
-/* True: `read` was put among the reads of a write that overlaps it. */
+/* Queues a READ behind a running write through the page cache that overlaps it. False: there is no such write. */
 bool cvfs_node_read_waits(struct cvfs_nodes *n, uint64_t inode, uint64_t offset, uint64_t end, struct list *read);

@@ -2,8 +2,9 @@
 /*
  * Writes a notification to the kernel.
  *
- * FUSE has none that sets a file's size. But FUSE_NOTIFY_STORE raises the size before it copies its data (fuse_notify_store() in
- * fs/fuse). So we store the last byte from an address that cannot be read: the size rises, no page changes, and the write gives EFAULT.
+ * FUSE has no notification that sets a file's size. But FUSE_NOTIFY_STORE raises the size before it copies its data
+ * (fuse_notify_store() in fs/fuse). So we store the last byte from an address that cannot be read: the size rises, no
+ * page changes, and the write gives EFAULT.
  */
 #pragma once
 

@@ -37,7 +37,8 @@ bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uin
         return true;
     if (is_new_root(fs, attr->inode) || cvfs_node_is_uncached(&fs->nodes, attr->inode, true))
         return false;
-    /* The directory may have been uncached when the attributes were requested. */
+    /* Forbid caching if a notice has come since the request. The directory may have been uncached then, so that
+     * notice invalidated nothing. */
     return !cvfs_notify_received_since(fs, attr->inode, requested_ns);
 }
 
@@ -52,7 +53,7 @@ static uint64_t on_names_outdated(struct client_listener *l, const struct rec_no
 static uint64_t on_changed(struct client_listener *l, const struct rec_notice *n)
 {
     struct cvfs *fs = container_of(l, struct cvfs, notify.listener);
-    if (n->kind == NOTICE_ALL) /* names and attributes expire, and the library checks each open file */
+    if (n->kind == NOTICE_ALL) /* no invalidation: names and attributes expire, and the library checks each open file */
         return cvfs_access_is_in_doubt(fs, n) ? cvfs_forget_access(fs) : 0;
     cvfs_add(fs, notices, 1);
     cvfs_touch(fs, n->inode);

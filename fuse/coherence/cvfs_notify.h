@@ -21,7 +21,8 @@ struct cvfs_notify {
     struct cvfs_held held;
     bool started;
     _Atomic enum cvfs_access access;
-    atomic_bool root_is_new;      /* no program has entered the root, so the kernel may still have mode 0 */
+    /* No program has entered the mount's root yet, so the kernel may still have mode 0 for it. */
+    atomic_bool root_is_new;
     _Atomic uint64_t notified_ns; /* when we received the last change of any inode */
 };
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The probe process, and the daemon's side of its socket: see cvfs_probe.h. */
+/* Implements the probe, a helper process that makes the kernel refresh a file's size, and the daemon's queries to
+ * it. cvfs_probe.h says why it is a process. */
 #include "fuse/coherence/cvfs_probe.h"
 
 #include <errno.h>
@@ -22,8 +23,9 @@
 
 #define WAIT_MS 1000
 
-/* Returns the kernel's size of a file. The kernel ignores attributes that a write has overtaken. removexattr(2)
- * refreshes them for its check of permissions, under the inode's lock, which keeps writers out. */
+/* Returns the kernel's size of a file. refreshes: first make the kernel fetch the attributes, by a removexattr(2).
+ * That call refreshes them for its permission check under the inode's lock, which keeps writers out. Without the
+ * lock, the kernel would ignore attributes that a write has overtaken. */
 static int64_t size_of(const char *path, bool refreshes)
 {
     char link[32];
@@ -33,10 +35,11 @@ static int64_t size_of(const char *path, bool refreshes)
         return -errno;
     snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
     const bool was_refused =
-        /* A refusal is an error such as EROFS. */
+        /* ENODATA comes from the daemon. Any other error, such as EROFS, means that the kernel refused the call. */
         refreshes && removexattr(link, CVFS_PROBE_XATTR) < 0 && errno != ENODATA;
-    (void)!access(path, F_OK); /* a name works once, so the kernel now frees it */
-    /* This call returns the daemon's size, even if the kernel has ignored it. */
+    (void)!access(path, F_OK); /* the name works only once, so this failing lookup makes the kernel free it */
+    /* After a refusal, refresh by statx. Its result is the daemon's size even if the kernel has ignored that, so the
+     * size is read again below. */
     if (was_refused && statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st) < 0)
         return -errno;
     return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_SIZE, &st) < 0 ? -errno : (int64_t)st.stx_size;
@@ -106,8 +109,8 @@ int cvfs_probe_spawn(char *point, const int fds[CVFS_PROBE_FDS])
     return -r;
 }
 
-/* Requests a probe process from the supervisor. A supervisor that starts none closes the probe's socket. One of version
- * 0.5 also responds on the relay, which we do not read. */
+/* Requests a probe process from the supervisor. A supervisor that starts none closes the probe's socket. One of
+ * version 0.5 also responds on relay_fd, which we do not read. */
 static int order_from_supervisor(int relay_fd, char *point, const int fds[CVFS_PROBE_FDS])
 {
     static char word[] = CVFS_PROBE_ORDER;

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A helper process that makes the kernel refresh the attributes of a file in our own mount (coherence/cvfs_size.h).
- * A thread cannot do that: if the daemon were killed, the thread would wait for its response, and the process would never end.
- * For the same reason a probe would keep the daemon's container from ending. So the supervisor starts it, from its own program.
- * The daemon starts one itself only if the supervisor does not, as one of version 0.5, or if that probe may not enter the mount.
+ * Runs the *probe*, a helper process that makes the kernel refresh the attributes of a file in our own mount
+ * (coherence/cvfs_size.h). A thread cannot do that: if the daemon were killed, the thread would wait for its response,
+ * and the process would never end. For the same reason a probe would keep the daemon's container from ending. So the
+ * supervisor starts it, from its own program. The daemon starts one itself only if the supervisor does not, as one of
+ * version 0.5, or if that probe may not enter the mount.
  *
  * The daemon sends a relay (supervisor/cvfs_relay.h) one packet: CVFS_PROBE_ORDER and the mount point, with the
- * descriptors below. A supervisor meets every later daemon. So another form of query or response needs another
- * CVFS_PROBE_ORDER.
+ * descriptors below. A supervisor keeps running across upgrades of the daemon. So another form of query or response
+ * needs another CVFS_PROBE_ORDER.
  */
 #pragma once
 
@@ -17,9 +18,11 @@
 #define CVFS_PROBE_PROGRAM "cv-probe"
 #define CVFS_PROBE_XATTR   "curvine.probe" /* the probe tries to remove this attribute, and the daemon refuses */
 #define CVFS_PROBE_NAME    256             /* bytes: one more than a file's name can have */
-#define CVFS_PROBE_ORDER   "probe 1 "      /* the request for a probe; it is invalid as a fuse_out_header */
+/* The prefix of a packet that requests a probe; no fuse_out_header begins like this. */
+#define CVFS_PROBE_ORDER "probe 1 "
 
-/* The probe's end of its socket, and the daemon's root directory: the supervisor may not see the mount. */
+/* The descriptors that a probe gets: its end of the socket, and the daemon's root directory, since the supervisor
+ * may not see the mount. */
 enum { CVFS_PROBE_SOCKET, CVFS_PROBE_ROOT, CVFS_PROBE_FDS };
 
 struct cvfs_probe {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The threads that run probes, and the rules for short READs: see cvfs_size.h. */
+/* Lowers the kernel's size of files that another host has truncated. It has the threads that run probes, and decides
+ * when a READ may return fewer bytes than requested. cvfs_size.h has the design. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -11,8 +12,8 @@
 #include "fuse/cvfs_internal.h"
 #include "fuse/cvfs_mount.h"
 
-#define FOR_READS 0 /* the index of the thread for READs; the other probes may wait for the pages of a READ */
-#define TRIES     8 /* probes for one file; each further change can make the kernel ignore one */
+#define FOR_READS 0 /* the thread that serves only READs, since the other threads' probes may wait for a READ's pages */
+#define TRIES     8 /* the most probes for one file; each further change can make the kernel ignore a probe's size */
 #define POLL_NS   (5 * NS_PER_MS)
 #define WAIT_NS   NS_PER_S /* the longest wait for a probe; well within a lease */
 
@@ -47,7 +48,7 @@ uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
         struct fuse_notify_inval_inode_out what;
     } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_INVAL_INODE}, {.ino = inode, .off = -1}};
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    /* A reader may be lowering the size if the probe came too late. */
+    /* If the probe came too late, a short READ may be lowering the size already. Then the probe's lookup fails. */
     const bool is_lowering = e && cvfs_eof_is_lowering(e, clock_ns());
     if (e && !is_lowering) {
         cvfs_eof_invalidated(e, clock_ns());
@@ -84,7 +85,8 @@ static int64_t probe_size(struct cvfs_size_thread *t, struct cvfs_probe *probes,
 {
     struct cvfs_probe_question q = {.refreshes = refreshes};
     int64_t size = -EBUSY;
-    if (refreshes && waits_for(probes, t->inode)) /* a second probe would wait too, and other files need it */
+    /* A second probe would wait for the same lock, and other files need the process. */
+    if (refreshes && waits_for(probes, t->inode))
         return size;
     for (size_t i = 0; i < CVFS_PROBES && (size == -EBUSY || size == -ECHILD); i++) {
         snprintf(q.name, sizeof(q.name), "%-*s%016llx%016llx", CVFS_PROBE_NAME - 32, CVFS_PROBE_PROGRAM,
@@ -151,7 +153,8 @@ static bool has_slow_request(struct cvfs *fs, uint64_t inode)
     return found;
 }
 
-/* Returns the kernel's size of the file, or an error. A probe that refreshes may be late only because of the file's own lock. */
+/* Returns the kernel's size of the file, or an error, and notes whether probes reach the mount. A timeout of a
+ * refreshing probe proves nothing, since it may only have waited for the file's lock. */
 static int64_t probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
 {
     struct cvfs_sizes *s = &t->fs->sizes;
@@ -201,16 +204,17 @@ static uint64_t end_of(const struct cvfs_request *r)
     return ((const struct fuse_read_in *)r->arg)->offset + r->scratch;
 }
 
-/* Returns whether this short READ itself must lower the kernel's size. A READ that ends below the file's present size
- * is merely outdated. A running truncation sets the size by itself. Another host's change waits for a running
- * invalidation, which may wait for the READ. */
+/* Returns whether this short READ itself must lower the kernel's size, since no probe reaches the mount. It need not
+ * if it ends below the file's present size: then it is merely outdated. Nor during a truncation, which sets the size
+ * by itself. Nor during an invalidation: another host's change waits for that, and it may wait for the READ. */
 static bool must_lower(const struct cvfs_request *r, const struct cvfs_eof *e)
 {
     return cvfs_size_is_unreachable(r->fs) && end_of(r) < e->size_max && !e->truncating && !e->dropping &&
            !e->raising && end_of(r) >= curvine_file_size(r->handle->file);
 }
 
-/* May the caller of a truncation still be asleep? Where a probe can detect that, we assume nothing about its time. */
+/* Returns whether the kernel may not have applied our last truncation, because its caller has not woken up. Where
+ * probes work, only a probe ends that doubt. Elsewhere it ends after CVFS_STALL_NS. */
 static bool awaits_truncation(const struct cvfs_request *r)
 {
     const uint64_t by_ns = cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode);
@@ -227,8 +231,9 @@ static bool holds_truncation_up(const struct cvfs_request *r)
 
 bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e)
 {
-    if (r->in->unique > e->truncation &&
-        !cvfs_eof_is_lowering(e, clock_ns())) /* a thread does not wait for its read-ahead */
+    /* A READ that is newer than the last truncation shows that its thread's earlier call has returned. That does not
+     * hold while a reader is lowering the size, since a thread does not wait for its read-ahead. */
+    if (r->in->unique > e->truncation && !cvfs_eof_is_lowering(e, clock_ns()))
         cvfs_node_returned_locked(&r->fs->nodes, r->handle->inode, r->in->pid);
     if (holds_truncation_up(r))
         return false;
@@ -257,7 +262,7 @@ static void find_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
 }
 
 /* Returns whether the READ has to keep waiting. */
-static bool holds_read(struct cvfs_request *r)
+static bool read_must_wait(struct cvfs_request *r)
 {
     struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->handle->inode);
     const uint64_t now = clock_ns();
@@ -271,7 +276,8 @@ static void delay_read(struct cvfs_size_thread *t, struct cvfs_probe *probes, st
 {
     const uint64_t until_ns = r->start_ns + 2 * CVFS_STALL_NS;
     find_size(t, probes);
-    while (holds_read(r) && clock_ns() < until_ns && !is_paused(t) && thread_sleep(&t->thread, clock_ns() + NS_PER_MS))
+    while (read_must_wait(r) && clock_ns() < until_ns && !is_paused(t) &&
+           thread_sleep(&t->thread, clock_ns() + NS_PER_MS))
         if (!t->fs->sizes.has_failed)
             find_size(t, probes);
 }
@@ -284,7 +290,8 @@ int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e)
         return -EINTR;
     if (!must_lower(r, e))
         return cvfs_eof_short_read(e, in->offset, in->size, (uint32_t)r->scratch, now);
-    /* Only attributes lower an old kernel's size. A program that repeats its read may request them, but must not spin for ever. */
+    /* An old kernel lowers its size only from attributes. EINTR makes the program repeat its read, which may request
+     * them. ESTALE follows after a while, so that it does not spin for ever. */
     if (r->fs->sizes.is_old_kernel && e->size_sent > end_of(r))
         return now < cvfs_touched_ns(r->fs, r->handle->inode) + CVFS_STALL_NS ? -EINTR : -ESTALE;
     if (r->start_ns <
@@ -403,7 +410,7 @@ static struct job *queue(struct cvfs_sizes *s, const struct job *what)
     const bool is_read = r && r->in->opcode == FUSE_READ;
     struct cvfs_size_thread *first = &s->threads[is_read ? FOR_READS : FOR_READS + 1];
     pthread_mutex_lock(&s->lock);
-    /* Half of the slots stay free for the probes' requests. */
+    /* At most half of the slots may wait here, so that the probes' own requests find one. */
     const bool is_full = r && s->requests >= r->fs->channel.request_count / 2;
     struct job *j = r ? NULL : join_queued_job(s, what);
     if (!j && may_probe(first) && !is_full && is_started(first) && (j = malloc(sizeof(*j)))) {
@@ -468,7 +475,7 @@ void cvfs_sizes_init(struct cvfs *fs)
         fs->sizes.threads[i].fs = fs;
 }
 
-/* Under sizes.lock. Is there a job of a kind that may no longer start? */
+/* Returns whether a job is unfinished of a kind that may no longer start. Call under sizes.lock. */
 static bool is_probing(const struct cvfs_sizes *s)
 {
     uint32_t for_reads = s->threads[FOR_READS].inode != 0;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Lowers the kernel's size of an open file that another host has truncated. No notification can do that, and a read or
- * page fault below the old size requests no attributes. So a probe (cvfs_probe.h) requests them. It reaches the file by
- * a random name in the mount's root, which works once.
+ * page fault below the old size requests no attributes. So a helper process, the probe (cvfs_probe.h), requests them.
+ * It reaches the file by a random name in the mount's root, which works once.
  *
  * A probe cannot reach a mount that is covered, detached, or given as /dev/fd/N. There the next short READ lowers the
- * size, during a pause of the file (cvfs_eof.h). That can take a second, once for each truncation. Nothing else differs
- * on such a mount.
+ * size, while responses to the file's writes are held back (cvfs_eof.h). That can take a second, once for each
+ * truncation. Nothing else differs on such a mount.
  */
 #pragma once
 
@@ -14,7 +14,8 @@
 #include "base/thread.h"
 #include "fuse/coherence/cvfs_probe.h"
 
-/* The number of threads, and of processes for each: a probe that waits for a lock cannot be stopped. */
+/* The number of threads that run probes, and the most probe processes of each. A thread needs several, since a probe
+ * that waits for a lock cannot be stopped. */
 #define CVFS_PROBES 4
 
 struct cvfs;
@@ -25,7 +26,8 @@ struct cvfs_request;
 enum cvfs_probing { CVFS_PROBE_ALL, CVFS_PROBE_FOR_READS, CVFS_PROBE_NONE };
 
 struct cvfs_sizes {
-    /* The kernel is older than Linux 5.16: it rarely follows a short READ, and reads the page behind the end. */
+    /* The kernel is older than Linux 5.16. It rarely lowers its size after a short READ, and it reads the page
+     * behind the file's end. */
     bool is_old_kernel;
     _Atomic bool is_leaving; /* a READ that we would refuse is left to the next daemon */
     _Atomic bool has_failed; /* the last probe has not reached the mount */
@@ -62,8 +64,9 @@ bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e);
 /* Decides on a short READ. Returns 0: respond before unlocking. Errors: -EINTR, -ESTALE: refuse the READ with that. */
 int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e);
 
-/* Lowers the size, and waits for that up to a second. It gives up earlier if the probe is held up by a request that may
- * wait for the caller. is_awaited() says whether a request waits for a drop. */
+/* Lowers the kernel's size of a file, and waits up to a second for that. It gives up earlier if the probe is held up
+ * by a request that may be waiting for our caller. is_awaited() says whether a request waits for an invalidation of
+ * the inode. */
 void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct cvfs *fs, uint64_t inode));
 
 bool cvfs_size_is_unreachable(const struct cvfs *fs); /* true if no probe reaches the mount, as far as we know */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Starts and stops a mount. */
+/* Creates a mount's state, starts its threads, and stops them in order when the mount ends. */
 #include "fuse/cvfs.h"
 
 #include <errno.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The threads that read /dev/fuse. Each reads a request into a free slot and dispatches it. The slots lie in the state
- * file, so a successor finds a request as soon as the kernel has copied it. The threads use no clones: the kernel ends
- * a clone's requests with it.
+ * file, so a successor finds a request as soon as the kernel has copied it. The threads use no cloned descriptors,
+ * since the kernel aborts a clone's requests when a crash closes it.
  *
  * Without a free slot, or without memory for one (cvfs_request.c), nobody reads, and the kernel holds callers back.
  */
@@ -46,8 +46,9 @@ void cvfs_channel_serve(struct cvfs_request *r, size_t n)
     cvfs_request_unref(r);
 }
 
-/* Reads one request from the device. A read that races with an unmount can fail as after an abort (fuse_dev_do_read).
- * When the kernel has closed the connection, poll returns POLLERR, and another read distinguishes the two. */
+/* Reads one request from the device. A read that races with an unmount can fail with ECONNABORTED, as after an abort
+ * (fuse_dev_do_read). So we wait until the kernel has closed the connection (POLLERR), and read again, which tells
+ * the two apart. */
 static ssize_t read_request(int fd, void *into, size_t size)
 {
     enum { CLOSING_MS = 5000 };
@@ -122,7 +123,7 @@ static void on_kick(int signal)
 
 static uint32_t thread_count(const struct cvfs *fs)
 {
-    /* Each thread takes a whole slot's memory while it waits for a request. */
+    /* Limit the threads by the memory budget, since each takes a whole slot's memory while it waits for a request. */
     const uint64_t fit = max(fs->channel.budget_bytes / fs->channel.slot_bytes / 4, UINT64_C(8));
     const uint32_t n = fs->options->threads ?: (uint32_t)min((uint64_t)host_defaults()->fuse_threads, fit);
     return min(min(n, max(fs->channel.request_count / 2, 1u)), (uint32_t)CVFS_THREADS_MAX);
@@ -133,7 +134,7 @@ int cvfs_channel_start(struct cvfs *fs)
     struct cvfs_channel *c = &fs->channel;
     struct sigaction kick = {.sa_handler = on_kick}; /* without SA_RESTART, so that the signal ends read(2) */
     sigaction(KICK, &kick, NULL);
-    pthread_mutex_lock(&c->lock); /* the requests of a predecessor may be ending */
+    pthread_mutex_lock(&c->lock); /* locked, since the previous daemon's requests may be ending on other threads */
     c->thread_count = thread_count(fs);
     pthread_mutex_unlock(&c->lock);
     for (uint32_t i = 0; i < c->thread_count; i++) {

@@ -42,8 +42,8 @@ static uint32_t count_requests(struct cvfs_channel *c, bool (*counts)(const stru
     return n;
 }
 
-/* Returns whether the kernel's queue of requests is empty. This function and the next make `background` an upper bound
- * of the background requests at the moment of the poll. */
+/* Returns whether the kernel's queue of requests is empty. This function and the next also compute s->background, an
+ * upper bound of the background requests that were under way at the poll. */
 static bool kernel_is_empty(struct cvfs *fs)
 {
     struct cvfs_closes *s = &fs->closes;

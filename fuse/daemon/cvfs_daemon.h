@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The daemon of a mount. Each file calls only those below it.
+ * Declares the parts of the daemon that serves a mount. Each file calls only those below it.
  *
  *      cvfs_link.c       its link to the supervisor           cvfs_finish.c     the last changes of a mount that has ended
  *      cvfs_report.c     counters for cv stats
@@ -23,7 +23,7 @@ void cvfs_channel_stop(struct cvfs *fs); /* ends the threads, and waits until ev
 void cvfs_channel_fini(struct cvfs *fs);
 /* Interrupts the thread's read(2). The thread must have begun to run, and may have ended. */
 void cvfs_channel_kick(const struct cvfs_thread *t);
-/* A request of n bytes is in the slot: dispatch it, and drop the caller's reference. */
+/* Dispatches the request of n bytes in r's slot, and drops the caller's reference. */
 void cvfs_channel_serve(struct cvfs_request *r, size_t n);
 
 /* ---- cvfs_resume.c ------------------------------------------------------------------------------------------------- */

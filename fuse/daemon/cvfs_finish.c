@@ -38,7 +38,8 @@ static uint64_t send_all(struct cvfs_state *state)
 {
     struct change_log *log = cvfs_state_log(state), *provisional = cvfs_state_provisional(state);
     const char *config = state->config;
-    /* "/": the mount had no configuration, and looked for its key where the usual one would be. */
+    /* The path "/" means that the mount had no configuration. It then looked for its key beside the default
+     * configuration's path. */
     const struct curvine_options options = {.masters = state->masters,
                                             .timeout_ms = TRY_MS,
                                             .program = "cv-fuse finish",

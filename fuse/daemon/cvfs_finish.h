@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The last job for a mount that has ended: send the rest of its log of delegated changes, and end its session. So no
+ * Finishes a mount that has ended: sends the rest of its log of delegated changes, and ends its session. So no
  * acknowledged change is lost, and other hosts get its directories and locks at once.
  */
 #pragma once

@@ -60,7 +60,7 @@ int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in
         features &= ~CVFS_PASSTHROUGH;
     if (options->local_locks)
         features &= ~(uint64_t)(FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS);
-    if (!(features & FUSE_POSIX_ACL)) /* the kernel would not check all that the master does */
+    if (!(features & FUSE_POSIX_ACL)) /* without ACLs, the kernel would not check all that the master does */
         possible = 0;
     if (!options->idmap || !options->allow_other || !(possible & CVFS_ALLOW_IDMAP))
         features &= ~CVFS_ALLOW_IDMAP;
@@ -76,7 +76,7 @@ int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in
         .congestion_threshold = (uint16_t)(background * 3 / 4),
         .max_write = write_max,
         .time_gran = 1,
-        /* A depth of 2 would forbid overlayfs above the mount. */
+        /* The depth is 1, since 2 would forbid overlayfs above the mount. */
         .max_stack_depth = features & CVFS_PASSTHROUGH ? 1 : 0,
         .max_pages = (uint16_t)(write_max / page),
     };

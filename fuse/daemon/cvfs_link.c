@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The daemon's link to its supervisor: see cvfs_link.h. */
+/* Sends the supervisor heartbeats, and executes its orders to stop, reload or hand over: see cvfs_link.h. */
 #include "fuse/daemon/cvfs_link.h"
 
 #include <errno.h>
@@ -18,7 +18,8 @@
 
 static void send_to_supervisor(const struct cvfs_link *l, enum supervisor_type type)
 {
-    (void)supervisor_send(l->fd, type, 0, NULL, NULL, 0); /* a dead supervisor shows when we receive */
+    /* Errors are ignored: the next receive finds a dead supervisor. */
+    (void)supervisor_send(l->fd, type, 0, NULL, NULL, 0);
 }
 
 int cvfs_link_relay(const struct cvfs_link *l)
@@ -66,8 +67,8 @@ static void execute_order(struct cvfs_link *l, uint32_t order)
     }
 }
 
-/* Handles the supervisor's death. Without it, the next crash could hang the programs. So we commit and end as if we had
- * been killed, too. */
+/* Ends the mount after the supervisor has died, since without it the next crash could hang the programs. We commit
+ * our writes, and leave the mount dead, as if we had been killed too. */
 static void lose_supervisor(struct cvfs_link *l)
 {
     pthread_mutex_lock(&l->lock);

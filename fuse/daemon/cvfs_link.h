@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The daemon's link to its supervisor (rpc/rpc_supervisor.h): a thread that sends heartbeats and takes orders. */
+/* Connects the daemon to its supervisor (rpc/rpc_supervisor.h), with a thread that sends heartbeats and executes
+ * orders. */
 #pragma once
 
 #include <pthread.h>
@@ -17,7 +18,7 @@ struct cvfs_link {
     struct cvfs *fs;
     int (*healthy)(void *arg);
 
-    _Atomic bool ending; /* the mount ends, as opposed to a signal for this process alone */
+    _Atomic bool ending; /* the whole mount is ending, not just this daemon */
 
     pthread_mutex_t lock; /* initialised by the owner. Held while the daemon tries to leave; guards `stopping` */
 
@@ -27,7 +28,8 @@ struct cvfs_link {
     _Atomic bool over;
 };
 
-/* Returns the daemon's end of a new relay. Errors: errno. */
+/* Opens a socket through which the supervisor writes our notifications to the kernel. Returns the daemon's end.
+ * Errors: errno. */
 int cvfs_link_relay(const struct cvfs_link *l);
 
 /* Starts the link's thread. Call when the fields above are set and the mount is served. Errors: errno. */

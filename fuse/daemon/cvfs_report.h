@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A mount's figures: for the leader, in the client's reports; and for cv stats and cv profile, on a unix socket. That
- * socket has a thread of its own, so it responds while the cluster is down or the mount hangs. It reveals no file
+ * Reports a mount's statistics: to the leader in the client's reports, and to cv stats and cv profile on a unix socket.
+ * That socket has a thread of its own, so it responds while the cluster is down or the mount hangs. It reveals no file
  * names.
  */
 #pragma once

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One daemon leaves, and the next continues. A planned restart is a crash with nothing uncommitted, so there is one way to continue.
- * Each step here may be repeated by a further successor.
+ * Hands a mount from one daemon to its successor, after a crash or for an upgrade. A planned restart is a crash with
+ * nothing uncommitted, so there is one way to continue. Each step here may be repeated by a further successor.
  *
  * These rules make that safe:
  *
@@ -14,8 +14,8 @@
  *   half-copied requests would run again.
  * - A change records its slot and sequence before it is sent, and its result before the slot is free. In a delegated
  *   directory it records its number in the log. Otherwise a repeated `mkdir` gives EEXIST.
- * - A file's row is marked before a write is acknowledged, and until all is committed. Otherwise a program continues
- *   behind a hole.
+ * - A file's record is marked dirty before a write is acknowledged, and until all is committed. Otherwise a program
+ *   continues behind a hole.
  * - An append is repeated only if that mark has not changed since it began. Otherwise it lands twice.
  * - A lock is journaled after its grant, and removed before its release. Otherwise the successor drops a held lock, or
  *   revives a released one.
@@ -41,9 +41,9 @@
 /* ---- requests ---- */
 
 /*
- * Does the kernel still wait for a response? We refuse an interrupt of the request, whose number is the next one.
- * ENOENT means that the request is over: it has its response, or the daemon died while it was being copied. If it was
- * interrupted, the kernel says so again.
+ * Returns whether the kernel still waits for a response to this request. We find out by refusing an interrupt of it,
+ * whose number is unique + 1. ENOENT means that the request is over: it has its response, or the daemon died while it
+ * was being copied. If the request really was interrupted, the kernel sends that interrupt again.
  */
 static bool is_pending(const struct cvfs *fs, uint64_t unique)
 {
@@ -233,8 +233,8 @@ static void release_held_writes(struct cvfs *fs)
     }
 }
 
-/* Commits all writes. Other requests are served during that, since a running write may need a page that one of them
- * holds. The successor repeats those that have no response in the end. */
+/* Holds new writes back, and commits all others. Other requests are still served, since a running write may need a
+ * page that one of them keeps locked. The successor repeats those that have no response in the end. */
 static bool commit_all(struct cvfs *fs, uint64_t until_ms)
 {
     fs->channel.holding = true;
@@ -248,8 +248,8 @@ static bool commit_all(struct cvfs *fs, uint64_t until_ms)
     return true;
 }
 
-/* Prepares for a successor. A held write may keep the page that an earlier one waits for, so the first attempt is
- * short. */
+/* Prepares for a successor. A write that we hold back may keep a page locked that an earlier write waits for. So the
+ * first attempt is short, and releases such writes when it fails. */
 int cvfs_leave(struct cvfs *fs, uint32_t timeout_ms)
 {
     uint64_t until_ms = clock_ms() + timeout_ms;
@@ -262,7 +262,7 @@ int cvfs_leave(struct cvfs *fs, uint32_t timeout_ms)
     cvfs_sizes_pause(fs, CVFS_PROBE_NONE);
     cvfs_channel_halt(fs);
     cvfs_atimes_flush(&fs->atimes);
-    /* The successor would send these changes, but it may never come. */
+    /* Send the logged changes now. The successor would do that, but it may never come. */
     client_provisional_settle(fs->client, (uint32_t)(until_ms - min(until_ms, clock_ms())));
     for (uint64_t logged = client_delegation_state(fs->client).logged;
          client_delegation_state(fs->client).committed < logged && clock_ms() < until_ms;)

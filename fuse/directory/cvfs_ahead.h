@@ -21,7 +21,8 @@ struct cvfs_ahead {
         pthread_mutex_t lock;
         uint64_t directory;
         uint32_t thread;
-        int32_t row;    /* lookups in order since the last page; below 0: prefetching does not pay */
+        /* Lookups in order since the last page; negative: more are needed, since that page was hardly used. */
+        int32_t row;
         uint32_t used;  /* names of the page that were looked up */
         uint32_t names; /* the size of the next page */
         uint32_t last_n;
@@ -49,5 +50,6 @@ enum cvfs_ahead_how cvfs_ahead_lookup(struct cvfs_ahead *a, uint64_t directory, 
 void cvfs_ahead_take(struct cvfs_ahead *a, uint64_t directory, uint32_t thread, const struct curvine_request *q,
                      uint64_t requested_ns);
 
-/* Makes a text that sorts right before `name`, so a listing after it begins with `name`. out: CVFS_NAME_MAX bytes. */
+/* Makes a text that sorts right before `name`, so that a listing after it begins with `name`. Returns its length.
+ * out: CVFS_NAME_MAX bytes. */
 uint32_t cvfs_ahead_from(struct text name, char *out);

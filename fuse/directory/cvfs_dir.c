@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The pages and cookies of an open directory: see cvfs_dir.h. */
+/* Keeps an open directory's current page, and maps the kernel's directory offsets (cookies) to names: see
+ * cvfs_dir.h. */
 #include "fuse/directory/cvfs_dir.h"
 
 #include <assert.h>
@@ -65,7 +66,8 @@ static int mark(struct cvfs_dir *d, uint64_t cookie)
     return 0;
 }
 
-/* Keep the name that cookie follows. Names of a segment (mark to mark) have consecutive cookies. */
+/* Logs the name that a cookie stands for. Only the first name of a segment stores its cookie (a *mark*); the others
+ * have consecutive ones. follows: this cookie follows the last logged one. */
 static int log_name(struct cvfs_dir *d, uint64_t cookie, struct curvine_text name, bool follows)
 {
     uint8_t n = (uint8_t)name.n;
@@ -134,7 +136,8 @@ struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie)
     return after;
 }
 
-/* Do the cookies after this one, as far as they were given out, stand for the names of the page? */
+/* Returns whether the page has the same names as the log has for the cookies after `cookie`, as far as those were
+ * given out. */
 static bool page_repeats_log(const struct cvfs_dir *d, uint64_t cookie)
 {
     for (uint32_t i = 0; i < d->page.count && ++cookie <= d->last; i++) {
@@ -315,7 +318,7 @@ void cvfs_dirs_adopt(struct cvfs_dirs *s, uint64_t inode, uint64_t cookie, struc
     memcpy(was, (char *)d + from, n);
     memcpy((char *)d + from, (char *)old + from, n);
     memcpy((char *)old + from, was, n);
-    d->valid &= clock_ns() - d->page.requested_ns < NS_PER_S; /* a later request fetches the page again */
+    d->valid &= clock_ns() - d->page.requested_ns < NS_PER_S; /* an old page is fetched again */
     cvfs_dir_free(old);
 }
 

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An open directory: one page of its listing, and what the cookies (d_off) mean that the kernel was given.
+ * Keeps the state of an open directory: one page of its listing, and the names behind the cookies (d_off) that the
+ * kernel was given.
  *
- * A cookie is a number that grows with every entry, and always stands for the same name. It means "after the
- * entry with this number", and for that the entry's name is kept. The master lists by name, so continuing after a name
- * is right whatever was made or removed since: no entry that stays is shown twice or left out. Names take
- * DIR_LOG_BYTES at most. After that only the last name of each page is kept, and seekdir() into the middle of such a
- * page counts from its start.
+ * A cookie is a number that grows with every entry, and always stands for the same name. It means "after the entry with
+ * this number", and for that the entry's name is kept. The master lists by name, so continuing after a name is right
+ * whatever was made or removed since: no entry that stays is shown twice or left out. Names take DIR_LOG_BYTES at most.
+ * After that only the last name of each page is kept, and seekdir() into the middle of such a page counts from its
+ * start.
  *
  * A page that is fetched again keeps its cookies if its names are the same, and otherwise gets new ones. rewinddir()
  * and a seekdir() to the first position both arrive as cookie 0. So that cookie forgets the others only if their names
@@ -16,12 +17,13 @@
  *      cookie 1, 2     after ".", ".."
  *      cookie 3...     after a name
  *
- * The first page may be an early one (wire/early_page.h). It is kept, and its cookies lead back into it. Its last
- * cookie stands for the start of the ordinary listing, whose pages lose the early names.
+ * The first page may be an *early page*, which the leader sends before it has listed the whole directory
+ * (wire/early_page.h). It is kept, and its cookies lead back into it. Its last cookie stands for the start of the
+ * ordinary listing, from whose pages the early names are removed.
  *
  * An NFS server opens the directory anew for each request, and continues at the cookie that its client has. So an
- * unfinished listing is parked when it is closed, and the next one to name such a cookie adopts it. Otherwise an
- * unknown cookie counts names from the start.
+ * unfinished listing is kept (*parked*) when it is closed, and the next open that names one of its cookies takes it
+ * over. Otherwise an unknown cookie counts names from the start.
  *
  * Owner: the operation that has it (cvfs_ops_dir.c lets one in at a time).
  */
@@ -90,25 +92,28 @@ int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_requ
 /* Keeps the first page, which was just taken, as the early page. Errors: -ENOMEM. */
 int cvfs_dir_keep_early(struct cvfs_dir *d);
 
-/* Has q brought only names of the early page? Then do not take it, but fetch the page after *ret_after. */
+/* Returns whether q has brought only names of the early page. The caller must then not take that page, but fetch the
+ * one after *ret_after. */
 bool cvfs_dir_passes(struct cvfs_dir *d, const struct curvine_request *q, struct curvine_text *ret_after);
 
-/* May the pages after the current one have names of the early page? A lister would not leave them out. */
+/* Returns whether the pages after the current one may have names of the early page. They must then not be
+ * prefetched, since the prefetcher would not remove those names. */
 bool cvfs_dir_overlaps_early(const struct cvfs_dir *d);
 
 /* If the entry after cookie is in the early page, make that the current one. Returns 1 if so. Errors: -ENOMEM. */
 int cvfs_dir_seek_early(struct cvfs_dir *d, uint64_t cookie);
 
-/* Take the page after this one from the lister. False: fetch it. */
+/* Takes the next page from the prefetcher. False: it has none, so fetch the page. */
 bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags);
 
-/* ---- for a successor ---- */
+/* ---- saving a listing's position for a successor daemon ---- */
 
-/* Record the names of a response for cookie, which begins with this entry of the page. add: false if the name does not
- * fit any more. */
+/* Record the names of a response in *p, for a successor daemon. begin() starts the record of a response for
+ * `cookie`, whose first entry has this index in the page. add() appends one name, and returns false if it does not
+ * fit. */
 void cvfs_dir_place_begin(const struct cvfs_dir *d, uint64_t cookie, uint32_t index, struct cvfs_place *p);
 bool cvfs_dir_place_add(const struct cvfs_dir *d, uint32_t index, struct cvfs_place *p);
-/* Gives a new cvfs_dir the cookies of this place. Errors: -ENOMEM. */
+/* Gives a new cvfs_dir the cookies of a position that the previous daemon saved. Errors: -ENOMEM. */
 int cvfs_dir_restore(struct cvfs_dir *d, const struct cvfs_place *p);
 
 /* ---- listings that were closed. Any thread ---- */
@@ -128,6 +133,6 @@ struct cvfs_dirs {
 
 /* Keeps a closed listing, and takes over d. */
 void cvfs_dirs_park(struct cvfs_dirs *s, uint64_t inode, struct cvfs_dir *d);
-/* If a parked listing of the inode has given out this cookie, d gets its cookies. */
+/* Moves the state of a closed listing of the inode into d, if one has given out this cookie. */
 void cvfs_dirs_adopt(struct cvfs_dirs *s, uint64_t inode, uint64_t cookie, struct cvfs_dir *d);
 void cvfs_dirs_fini(struct cvfs_dirs *s);

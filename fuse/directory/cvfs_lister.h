@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Prefetches the next pages of a long listing while the program works on the last ones. It fetches at most one page
- * more ahead than the program has taken, so a program that stops early wastes little. Any thread; one request of the
+ * Prefetches the next pages of a long listing while the program works on the last ones. It is ahead by at most one page
+ * more than the program has taken so far, so a program that stops early wastes little. Any thread; one request of the
  * directory at a time.
  */
 #pragma once
@@ -14,7 +14,7 @@ struct cvfs_lister;
 struct cvfs_request;
 struct cvfs_page;
 
-/* Creates a lister that continues after the page that r has just got, with r's rights. NULL: no memory. */
+/* Starts to prefetch the pages after the one that r has just got, with r's rights. NULL: no memory. */
 struct cvfs_lister *cvfs_lister_new(const struct cvfs_request *r);
 struct cvfs_lister *cvfs_lister_free(struct cvfs_lister *l); /* l may be NULL, or have a page in flight */
 

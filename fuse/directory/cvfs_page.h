@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A page of a directory's listing, copied from the library's response: names in the master's order (bytewise), each
- * with its inode. */
+/* Stores one page of a directory's listing, copied from the library's response: names in the master's order
+ * (bytewise), each with its inode. */
 #pragma once
 
 #include <stdint.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Access times. Reads are noted here, in memory, and a thread reports them to the master every few seconds, many inodes
- * in a message. So reading waits for nothing. Until the master knows, responses with attributes are corrected here.
+ * Maintains access times. Reads are noted in memory, and a thread reports them to the master every few seconds, many
+ * inodes in a message. So reading waits for nothing. Until the master knows, the mount corrects the attributes that it
+ * gives the kernel.
  *
  * The mount's options say which reads count, as on other file systems: relatime (the default), strictatime, noatime,
  * nodiratime. Read-only mounts change no times. Of a file that the kernel reads from its page cache, only the opening

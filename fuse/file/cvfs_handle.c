@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of open files and directories: see cvfs_handle.h. */
+/* Allocates, finds and frees the handles by which the kernel names open files and directories: see cvfs_handle.h. */
 #include "fuse/file/cvfs_handle.h"
 
 #include <assert.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Open files and directories by number. The kernel gets generation << 32 | index: the number of a closed handle finds
- * nothing. Chunks of handles are never freed, so looking one up takes no lock.
+ * Maps the kernel's file handles to open files and directories. The kernel gets generation << 32 | index, so the number
+ * of a closed handle finds nothing. Chunks of handles are never freed, so looking one up takes no lock.
  */
 #pragma once
 
@@ -19,9 +19,11 @@ struct curvine_file;
 struct cvfs_dir;
 
 struct cvfs_handle {
-    _Atomic uint64_t opening;    /* the version of a file whose open drops its pages, until the first request; else 0 */
+    /* The file's version, if its open drops the kernel's pages; 0 from the handle's first request on. */
+    _Atomic uint64_t opening;
     _Atomic uint32_t generation; /* the generation is odd while the handle is open */
-    /* For an open with O_TRUNC: its caller id (cvfs_node.h), until the first request; else 0. */
+    /* For an open with O_TRUNC: the id under which cvfs_node.h tracks that truncation. 0 from the handle's first
+     * request on, and for other opens. */
     _Atomic uint32_t truncator;
     uint32_t next_free;
     uint64_t inode;

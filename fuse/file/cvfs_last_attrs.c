@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The last attributes of directories, symlinks and special files: see cvfs_last_attrs.h. */
+/* Remembers the last attributes of directories, symlinks and special files, to serve them after their removal: see
+ * cvfs_last_attrs.h. */
 #include "fuse/file/cvfs_last_attrs.h"
 
 #include <sys/stat.h>

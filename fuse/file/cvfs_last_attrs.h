@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The last attributes that the kernel got for inodes other than regular files. The master has no handle of these, so it forgets a removed
- * one at once. But a program may still have it open, or work in it (request/cvfs_retry.h).
+ * Remembers the last attributes that the kernel got for inodes other than regular files. The master has no handle of
+ * these, so it forgets a removed one at once. But a program may still have it open, or work in it, and is then served
+ * from here (request/cvfs_retry.h).
  *
- * The table has a fixed size. A walk of a large tree pushes the upper directories out, and returns to them later. So one more bit for
- * each inode says whether it is a directory. Any thread.
+ * The table has a fixed size. A walk of a large tree pushes the upper directories out, and returns to them later. So
+ * one more bit for each inode says whether it is a directory. Any thread.
  */
 #pragma once
 

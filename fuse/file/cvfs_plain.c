@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cache of inodes without extended attributes: see cvfs_plain.h. */
+/* Caches which inodes have no extended attributes or ACLs, so that getxattr needs no request: see cvfs_plain.h. */
 #include "fuse/file/cvfs_plain.h"
 
 #include <errno.h>

@@ -29,6 +29,7 @@ void cvfs_plain_fini(struct cvfs_plain *p);
 void cvfs_plain_set(struct cvfs_plain *p, uint64_t inode, uint64_t until_ns);
 bool cvfs_plain_is(struct cvfs_plain *p, uint64_t inode, uint64_t now_ns);
 
-/* As cvfs_plain_set(), but the flags of the inode's attributes say what it lacks. */
+/* As cvfs_plain_set(), but `flags`, from the inode's attributes, says whether it lacks extended attributes or only
+ * ACLs. */
 void cvfs_plain_note(struct cvfs_plain *p, uint64_t inode, uint32_t flags, uint64_t until_ns);
 bool cvfs_plain_lacks_acl(struct cvfs_plain *p, uint64_t inode, uint64_t now_ns);

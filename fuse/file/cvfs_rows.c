@@ -13,8 +13,8 @@ static struct cvfs_handle_row *row_of(struct cvfs *fs, uint64_t number)
     return &fs->state->handles[(uint32_t)number];
 }
 
-/* Records an open handle in the state file. The request's record is written first. If the request is repeated, the
- * kernel has never seen this handle. */
+/* Records an open handle in the state file. The request's record names the handle first. So a successor that repeats
+ * the request can close the handle, which the kernel has never seen. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode)
 {
     struct cvfs_handle_row *row = row_of(r->fs, number);
@@ -57,7 +57,7 @@ void cvfs_row_close(struct cvfs *fs, uint64_t number)
     if (!place)
         return;
     pthread_mutex_lock(&fs->places.lock);
-    /* An error leaks the pair of places. */
+    /* If memory runs out, the listing's two records are never used again. */
     (void)buf_append(&fs->places.free, &(uint32_t){place - 1}, sizeof(uint32_t));
     pthread_mutex_unlock(&fs->places.lock);
 }

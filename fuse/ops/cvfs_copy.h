@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads pieces of files that may become unreadable at any time, because a sector is bad or the file is truncated. In a
- * mapping the processor reports that as SIGBUS; here it becomes an error.
+ * Reads data from a worker's cache files, which may become unreadable at any time, because a sector is bad or the file
+ * is truncated. In a mapping the processor reports that as SIGBUS; here it becomes an error.
  */
 #pragma once
 

@@ -68,16 +68,16 @@ static uint32_t append_mark(const struct cvfs_request *r)
     return cvfs_is_append(r) ? cvfs_row_mark(r->fs, in->fh) : 0;
 }
 
-/* Returns whether a predecessor's request may run again. If the file got writes since the predecessor began an append,
- * they may be that append. */
+/* Returns whether a request of the previous daemon may run again. An append may not if the file got writes since it
+ * began, since those may be the append itself. Nor may a request that was running in CVFS_FAULTS_MAX crashes. */
 static bool may_be_repeated(const struct cvfs_request *r)
 {
     uint32_t mark = append_mark(r);
     return (!mark || mark == r->record->append_mark) && r->record->faults < CVFS_FAULTS_MAX;
 }
 
-/* Returns whether this request leaves the root uncached. After any other request, the kernel may cache something of the
- * root. */
+/* Returns whether the kernel still caches nothing of the mount's root after this request. After any other request,
+ * it may. */
 static bool leaves_root_new(uint32_t opcode)
 {
     return opcode == FUSE_GETATTR || opcode == FUSE_STATX || opcode == FUSE_STATFS || opcode == FUSE_INTERRUPT;
@@ -100,9 +100,9 @@ void cvfs_run(struct cvfs_request *r)
     r->op->run(r);
 }
 
-/* Holds a write back while the daemon prepares to leave. r->unique is set before we check `holding`, and cvfs_leave()
- * does the reverse. So one of us sees the other. */
-static bool hold(struct cvfs_request *r)
+/* Holds a write back while the daemon prepares to be replaced. r->unique is set before we check `holding`, and
+ * cvfs_leave() does the reverse. So one of us sees the other. */
+static bool hold_write_for_restart(struct cvfs_request *r)
 {
     struct cvfs_channel *c = &r->fs->channel;
     if (!c->holding || !cvfs_writes_content(r->in))
@@ -129,7 +129,7 @@ void cvfs_dispatch(struct cvfs_request *r, size_t n)
         cvfs_reply_none(r); /* the kernel never sends this, and there is no request to respond to */
     else if (error < 0)
         cvfs_reply_error(r, error);
-    else if (!hold(r))
+    else if (!hold_write_for_restart(r))
         cvfs_run(r);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The handlers of the kernel's requests.
+ * Declares the handlers of the kernel's FUSE requests.
  *
  *      cvfs_ops.c        opcode -> handler; checks what arrives
  *      cvfs_ops_*.c      names, inodes, files, reading, directories, locks
@@ -15,19 +15,20 @@
 
 /* Dispatches the request of n bytes that has arrived in the slot. */
 void cvfs_dispatch(struct cvfs_request *r, size_t n);
-/* Runs the handler of a request that is not held, or no longer. */
+/* Runs a request's handler. A write that was held back for a restart gets here when it is released. */
 void cvfs_run(struct cvfs_request *r);
 
 /* ---- cvfs_ops_lock.c ----------------------------------------------------------------------------------------------- */
 
 void cvfs_locks_stop(struct cvfs *fs);        /* ends all waits */
-void cvfs_locks_wait(struct cvfs_request *w); /* w is a SETLK or SETLKW that has left its slot */
+void cvfs_locks_wait(struct cvfs_request *w); /* continues a SETLK or SETLKW that has moved from its slot to the heap */
 
 /* ---- cvfs_ops_file.c ------------------------------------------------------------------------------------------------- */
 
 /* Returns the open file of that number, and sets r->handle. NULL: there is none, and r has got its error. */
 struct cvfs_handle *cvfs_file_handle(struct cvfs_request *r, uint64_t number);
-void cvfs_write_drop_pages(struct cvfs_request *w); /* w is a WRITE that has left its slot */
+/* Drops the pages of a WRITE that has moved from its slot to the heap, and responds. */
+void cvfs_write_drop_pages(struct cvfs_request *w);
 
 /* ---- handlers: named in cvfs_ops.def ---------------------------------------------------------------------------------- */
 

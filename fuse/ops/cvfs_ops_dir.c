@@ -33,7 +33,8 @@ static bool is_known_removed(struct cvfs_request *r)
 
 void cvfs_op_opendir(struct cvfs_request *r)
 {
-    if (is_known_removed(r) && !cvfs_retry_is_active(r)) /* the directory's path may lead to a new directory */
+    /* ESTALE makes the kernel resolve the path again, which may lead to a new directory. */
+    if (is_known_removed(r) && !cvfs_retry_is_active(r))
         return cvfs_reply_error(r, -ESTALE);
     struct fuse_open_out out = {0};
     struct cvfs_handle *h;

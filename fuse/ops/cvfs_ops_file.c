@@ -24,8 +24,8 @@ static void begin(struct cvfs_request *r, enum curvine_op op)
 
 static void respond_with_error(struct cvfs_request *r)
 {
-    /* Refused writes leave the file shorter. Without a leader, a probe (cvfs_probe.h) would only keep the mount
-     * busy. */
+    /* After refused writes the file is shorter than the kernel believes, so lower its size. Not after other errors:
+     * without a leader, a probe (cvfs_probe.h) would only keep the mount busy. */
     if (r->q.result == -CV_STALE_EPOCH)
         cvfs_size_lower_soon(r->fs, r->q.inode);
     cvfs_reply_error(r, r->q.result);
@@ -38,16 +38,16 @@ static bool writes(uint32_t flags)
     return (flags & O_ACCMODE) != O_RDONLY;
 }
 
-/* Returns whether the handle appends past the page cache. In that cache the kernel would split an append at a page's
- * end, and another host's could land between. It would also keep the bytes where it believes the end to be. The price
- * before Linux 6.6: such a descriptor has no shared mappings. */
+/* Returns whether the handle's appends bypass the page cache. In that cache the kernel would split an append at a
+ * page's end, and another host's append could land in between. It would also keep the bytes where it believes the
+ * end to be. Before Linux 6.6, such a descriptor has no shared mappings. */
 static bool appends_directly(uint32_t flags)
 {
     return flags & O_APPEND && writes(flags);
 }
 
-/* A new, write-only file bypasses the page cache, since the next open would drop its pages anyway. Set-id bits and
- * capabilities need the kernel's usual path, which removes them. */
+/* Returns whether the handle bypasses the page cache because the file is empty and write-only; the next open would
+ * drop its pages anyway. Set-id bits and capabilities need the kernel's usual path, which removes them. */
 static bool fills_directly(uint32_t flags, const struct curvine_attr *attr)
 {
     return (flags & O_ACCMODE) == O_WRONLY && !(flags & O_DIRECT) && attr->size == 0 &&
@@ -58,7 +58,8 @@ static bool fills_directly(uint32_t flags, const struct curvine_attr *attr)
 static uint32_t open_flags(const struct cvfs *fs, const struct cvfs_handle *h, bool keep)
 {
     uint32_t flags = h->flags;
-    if (h->backing) /* the kernel would read the disk for O_DIRECT, and refuse what is not aligned */
+    /* With O_DIRECT, passthrough would read the disk directly and refuse unaligned reads, so those come to us. */
+    if (h->backing)
         return CVFS_FOPEN_PASSTHROUGH | CVFS_FOPEN_NOFLUSH | (flags & O_DIRECT ? CVFS_FOPEN_DIRECT_IO : 0);
     uint32_t out = keep ? CVFS_FOPEN_KEEP_CACHE : 0;
     if (!writes(flags))
@@ -71,7 +72,8 @@ static uint32_t open_flags(const struct cvfs *fs, const struct cvfs_handle *h, b
     return out;
 }
 
-/* Reads from pages that the kernel has kept never reach us. So a read-only open of such a file counts as a read. */
+/* Decides when the handle updates the access time. Reads from pages that the kernel has kept never reach us, so a
+ * read-only open of such a file counts as a read. */
 static void note_access(struct cvfs_request *r, struct cvfs_handle *h, bool keep)
 {
     struct cvfs_atimes *a = &r->fs->atimes;
@@ -147,7 +149,7 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
     h->file = r->q.file;
     if (h->file && !h->read_only && cvfs_touched_ns(fs, h->inode) >= r->start_ns) {
         struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, h->inode);
-        if (e) /* a write may have ended since the library took the size, and found no reader */
+        if (e) /* a write may have ended since the library took the size, when no reader existed to note it */
             cvfs_eof_may_reach(e, curvine_file_size(h->file));
         cvfs_node_unlock(&fs->nodes, h->inode);
     }
@@ -155,7 +157,8 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
     note_access(r, h, keep || h->backing);
     cvfs_row_open(r, out->fh, h, r->q.attr.mode);
     out->open_flags = open_flags(fs, h, keep);
-    if (h->file && client_file_had_locks(h->file)) /* closing any descriptor of a file ends the fcntl locks on it */
+    /* We need the FLUSH, since closing any descriptor of a file ends the fcntl locks on it. */
+    if (h->file && client_file_had_locks(h->file))
         out->open_flags &= ~CVFS_FOPEN_NOFLUSH;
     memcpy((char *)(out + 1) - sizeof(h->backing), &h->backing, sizeof(h->backing));
     if (h->backing)
@@ -167,18 +170,18 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
     return 0;
 }
 
-static void given_up(struct cvfs_request *r)
+static void fail_after_release(struct cvfs_request *r)
 {
     cvfs_reply_error(r, -(int)r->scratch);
 }
 
 /* Releases a file that the library has opened, and fails the request with `error`. */
-static void give_up(struct cvfs_request *r, int error)
+static void release_and_fail(struct cvfs_request *r, int error)
 {
     r->scratch = (uint64_t)-error;
     r->q.op = CURVINE_RELEASE;
     r->q.inode = r->q.attr.inode;
-    cvfs_submit(r, given_up);
+    cvfs_submit(r, fail_after_release);
 }
 
 static void send_opened(struct cvfs_request *r)
@@ -186,8 +189,9 @@ static void send_opened(struct cvfs_request *r)
     cvfs_reply_data(r, &r->opened, sizeof(r->opened));
 }
 
-/* Responds to an open after its size check. If no probe has lowered the size, the first READ will. Invalidating the
- * pages spares that READ the wait for earlier invalidations (cvfs_eof.h). */
+/* Responds to an open after its check of the kernel's size. If no probe reaches the mount, the first READ will lower
+ * the size. For a sole opener we first drop the pages, which spares that READ the wait for earlier invalidations
+ * (cvfs_eof.h). */
 static void size_checked(struct cvfs_request *r)
 {
     cvfs_node_lock(&r->fs->nodes, r->q.inode);
@@ -200,7 +204,7 @@ static void size_checked(struct cvfs_request *r)
 }
 
 /* May the kernel's size be larger than that of the file? */
-static bool doubts_size(struct cvfs_request *r)
+static bool kernel_size_may_be_too_large(struct cvfs_request *r)
 {
     const uint64_t size = max(r->q.attr.size, r->q.file ? curvine_file_size(r->q.file) : 0);
     const struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->q.inode);
@@ -229,8 +233,8 @@ static void reply_opened(struct cvfs_request *r)
         (r->scratch & O_ACCMODE) != O_WRONLY && !(r->scratch & O_TRUNC) && !(r->q.attr.flags & CURVINE_READ_ONLY);
     r->opened = out;
     if (error < 0)
-        give_up(r, error);
-    else if (reads && (doubts_size(r) || (has_changed && r->fs->sizes.is_old_kernel)))
+        release_and_fail(r, error);
+    else if (reads && (kernel_size_may_be_too_large(r) || (has_changed && r->fs->sizes.is_old_kernel)))
         cvfs_size_check(r, r->q.inode, size_checked);
     else
         send_opened(r);
@@ -241,7 +245,7 @@ static void on_second_lookup(struct cvfs_request *r)
     if (r->q.result >= 0)
         return reply_opened(r);
     close_backing(r->fs, cvfs_node_close(&r->fs->nodes, r->q.inode, O_RDONLY));
-    give_up(r, r->q.result);
+    release_and_fail(r, r->q.result);
 }
 
 /* Responds to an open that a notice may have overtaken. Such a notice found no reader, so it dropped no pages and
@@ -251,14 +255,15 @@ static void respond_to_open(struct cvfs_request *r)
     bool keep;
     if (r->q.attr.flags & CURVINE_READ_ONLY || r->scratch & O_TRUNC)
         return reply_opened(r);
-    /* A notice may have made the kernel ignore the attributes that it has requested for this open. */
+    /* Treat the kernel's size as unknown after a recent notice. That may have made the kernel ignore the attributes
+     * that it requested for this open. */
     if (cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns - CVFS_STALL_NS) && r->q.file &&
         !client_file_only_grew(r->q.file))
         cvfs_node_doubt_size(&r->fs->nodes, r->q.inode);
     if ((r->scratch & O_ACCMODE) == O_WRONLY || !cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns))
         return reply_opened(r);
     if (cvfs_node_open(&r->fs->nodes, &r->q.attr, O_RDONLY, &keep) < 0)
-        return give_up(r, -ENOMEM);
+        return release_and_fail(r, -ENOMEM);
     r->q.op = CURVINE_GETATTR;
     r->q.flags = 0;
     cvfs_submit(r, on_second_lookup);
@@ -266,7 +271,7 @@ static void respond_to_open(struct cvfs_request *r)
 
 static void force_kernel_lookup(struct cvfs_request *r)
 {
-    give_up(r, -ESTALE);
+    release_and_fail(r, -ESTALE);
 }
 
 /* Continues an open after its trial read. If the object behind the name was replaced or removed, ESTALE makes the
@@ -287,8 +292,9 @@ static bool was_read_lately(const struct cvfs_request *r)
     return checked_ns && r->start_ns < checked_ns + CHECKED_NS;
 }
 
-/* Returns whether an open may skip its trial read. The kernel or a worker still has a small file that was opened a
- * moment ago, so the check would cost more than reading it. */
+/* Returns whether an open may skip the read that checks whether its object was replaced. It may for a small
+ * read-only file that was checked lately. The kernel or a worker still has that, so the check would cost more than
+ * reading it. */
 static bool was_checked(const struct cvfs_request *r)
 {
     return r->q.attr.flags & CURVINE_READ_ONLY && r->q.attr.size <= CHECKED_BYTES && was_read_lately(r);
@@ -303,15 +309,15 @@ static void open_ordinarily(struct cvfs_request *r)
         return;
     }
     r->q.op = CURVINE_READ;
-    r->q.flags =
-        r->q.attr.size > CHECKED_BYTES && was_read_lately(r) ? 0 : CLIENT_READ_FIRST; /* the kernel may have the data */
+    /* Do not fetch all of a large file that was read lately, since the kernel may have its data. */
+    r->q.flags = r->q.attr.size > CHECKED_BYTES && was_read_lately(r) ? 0 : CLIENT_READ_FIRST;
     r->q.offset = 0;
     r->q.length = 1;
     r->q.buffer = &r->first;
     cvfs_submit(r, on_first_read);
 }
 
-static void whole_known(struct cvfs_request *r)
+static void on_passthrough_checked(struct cvfs_request *r)
 {
     if (r->q.result < 0)
         open_ordinarily(r);
@@ -321,7 +327,7 @@ static void whole_known(struct cvfs_request *r)
 
 /* Returns whether the file may use passthrough. That cannot be revoked, so it is only for files that never change. For
  * an inode that is already open, the choice is made. */
-static bool may_pass(struct cvfs_request *r)
+static bool may_use_passthrough(struct cvfs_request *r)
 {
     const struct curvine_attr *attr = &r->q.attr;
     return r->fs->features & CVFS_PASSTHROUGH && !atomic_load(&r->fs->passes_nothing) && r->q.file &&
@@ -335,11 +341,11 @@ static void opened(struct cvfs_request *r)
         cvfs_node_truncated(&r->fs->nodes, r->q.inode, truncator_of_open(r), r->q.result < 0 ? NULL : &r->q.attr);
     if (r->q.result < 0)
         return cvfs_reply_error(r, r->q.result);
-    if (!may_pass(r))
+    if (!may_use_passthrough(r))
         return open_ordinarily(r);
     r->q.op = CURVINE_ADVISE;
     r->q.flags = CLIENT_ADVISE_WHOLE;
-    cvfs_submit(r, whole_known);
+    cvfs_submit(r, on_passthrough_checked);
 }
 
 void cvfs_op_open(struct cvfs_request *r)
@@ -373,7 +379,7 @@ static void created(struct cvfs_request *r)
     error = S_ISREG(r->q.attr.mode) ? handle_for(r, (uint32_t)r->scratch, -1, &out.open) : -ESTALE;
     cvfs_touch(r->fs, r->q.attr.inode);
     if (error < 0) {
-        give_up(r, error);
+        release_and_fail(r, error);
         return;
     }
     cvfs_fill_entry(r, r->q.name, &r->q.attr, r->start_ns, r->q.lease_ms, &out.entry);
@@ -395,7 +401,7 @@ void cvfs_op_create(struct cvfs_request *r)
 
 static void created_unnamed(struct cvfs_request *r)
 {
-    if (r->q.result == -ENOENT) /* an older master needs a name. Programs have a fallback for this error */
+    if (r->q.result == -ENOENT) /* an older master needs a name; programs have a fallback for EOPNOTSUPP */
         r->q.result = -EOPNOTSUPP;
     created(r);
 }
@@ -484,9 +490,9 @@ void cvfs_op_fsync(struct cvfs_request *r)
 
 /* ---- writing --------------------------------------------------------------------------------------------------------------------- */
 
-/* Fails a WRITE. The kernel splits a long write into several requests, and turns the error of a later one into a short
- * count (fuse_direct_io). The program then appends the rest again. If those bytes may be in the file already, that
- * append must bring the error. */
+/* Fails a WRITE. The kernel splits a long write into several requests, and turns the error of a later one into a
+ * short count (fuse_direct_io). The program then appends the rest again. If those bytes may be in the file already,
+ * we store the error, so that this next append fails with it. */
 void cvfs_write_fail(struct cvfs_request *r, int code)
 {
     const struct fuse_write_in *in = r->arg;
@@ -522,7 +528,7 @@ static void reply_written(struct cvfs_request *r)
         waiters->writes--;
 }
 
-static bool extend(struct cvfs_request *r, uint64_t end)
+static bool extension_exposes_zeros(struct cvfs_request *r, uint64_t end)
 {
     struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->q.inode);
     const bool uncovers = e && cvfs_eof_extend(e, end);
@@ -530,11 +536,11 @@ static bool extend(struct cvfs_request *r, uint64_t end)
     return uncovers;
 }
 
-/* Responds to a write after its old pages are dropped. Another host may have truncated the file since the write, and a
- * reader may have found that end. */
-static void dropped(struct cvfs_request *r)
+/* Responds to a write after its old pages were dropped. It drops them once more if a reader has found a shorter end
+ * since, because another host truncated the file after the write. */
+static void on_pages_dropped(struct cvfs_request *r)
 {
-    if (extend(r, r->q.offset + r->scratch))
+    if (extension_exposes_zeros(r, r->q.offset + r->scratch))
         cvfs_forget_pages(r, r->q.offset, reply_written);
     else
         reply_written(r);
@@ -547,7 +553,7 @@ void cvfs_write_drop_pages(struct cvfs_request *w)
     w->q.inode = cvfs_inode_of(w->fs, w->in->nodeid);
     w->q.offset = arg->written.offset;
     w->scratch = arg->written.bytes;
-    cvfs_forget_pages(w, arg->written.offset, dropped);
+    cvfs_forget_pages(w, arg->written.offset, on_pages_dropped);
 }
 
 /* Invalidates the pages of a write of r->scratch bytes that bypassed the page cache. A reader on this host may have old
@@ -568,7 +574,7 @@ static void drop_old_pages(struct cvfs_request *r)
     struct cvfs_request *w =
         cvfs_waiter_new(r, &(union cvfs_waiter_arg){.written = {r->q.offset, (uint32_t)r->scratch}});
     if (!w)
-        return cvfs_forget_pages(r, r->q.offset, dropped);
+        return cvfs_forget_pages(r, r->q.offset, on_pages_dropped);
     cvfs_write_drop_pages(w);
     cvfs_request_end(r);
 }
@@ -639,7 +645,7 @@ static void write_now(struct cvfs_request *r)
     cvfs_submit(r, written_through_pages);
 }
 
-/* The set-id bits are cleared, so the content can be written. */
+/* Continues a write after the file's set-id bits were cleared. */
 static void bits_cleared(struct cvfs_request *r)
 {
     if (r->q.result < 0) {
@@ -653,7 +659,7 @@ static void bits_cleared(struct cvfs_request *r)
 
 /* Clears the set-id bits before a write. It uses the current mode, not that of the open: the owner may have removed
  * more than these bits since. */
-static void mode_known(struct cvfs_request *r)
+static void clear_setid_and_write(struct cvfs_request *r)
 {
     if (r->q.result < 0) {
         cvfs_reply_error(r, r->q.result);
@@ -701,5 +707,5 @@ void cvfs_op_write(struct cvfs_request *r)
     }
     r->q.op = CURVINE_GETATTR;
     r->as_root = true;
-    cvfs_submit(r, mode_known);
+    cvfs_submit(r, clear_setid_and_write);
 }

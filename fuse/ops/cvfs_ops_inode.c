@@ -43,9 +43,9 @@ static void got_attr(struct cvfs_request *r)
     cvfs_reply_attr(r, &r->q.attr);
 }
 
-/* Responds to the GETATTR by which a read finds the file's end. If the kernel is made to ignore the response, it must
- * first get the size from an invalidation of pages. */
-static void got_end(struct cvfs_request *r)
+/* Responds to the GETATTR by which a read finds the file's end. If a raise of the kernel's size is overdue, it first
+ * waits for the invalidation of pages that brings it, since the kernel may ignore this response. */
+static void got_attr_of_open_file(struct cvfs_request *r)
 {
     const struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->q.inode);
     const bool is_late = e && e->size_is_late;
@@ -62,7 +62,7 @@ void cvfs_op_getattr(struct cvfs_request *r)
     begin(r, CURVINE_GETATTR);
     if (in->getattr_flags & FUSE_GETATTR_FH)
         r->q.file = file_of(r, in->fh);
-    cvfs_submit_or_view(r, r->q.file ? got_end : got_attr);
+    cvfs_submit_or_view(r, r->q.file ? got_attr_of_open_file : got_attr);
 }
 
 static void got_statx(struct cvfs_request *r)
@@ -88,7 +88,8 @@ static void changed_attr(struct cvfs_request *r)
 {
     if (r->q.valid & CURVINE_SET_SIZE)
         cvfs_node_truncated(&r->fs->nodes, r->q.inode, r->in->pid, r->q.result < 0 ? NULL : &r->q.attr);
-    if (cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns)) /* the kernel takes even an old response */
+    /* Forbid caching, since the kernel takes a SETATTR's response even if it is outdated. */
+    if (cvfs_notify_received_since(r->fs, r->q.inode, r->start_ns))
         r->q.lease_ms = 0;
     if (r->q.result == 0)
         cvfs_touch(r->fs, r->q.attr.inode);
@@ -120,8 +121,8 @@ static void set_attr(struct cvfs_request *r, uint32_t valid, void (*done)(struct
     cvfs_submit(r, done);
 }
 
-/* Retries a refused chmod that only clears set-id bits. A commit or another writer may have cleared those bits
- * already. */
+/* Retries a refused chmod if it only clears set-id bits: as root, or else without the mode if it also truncates. A
+ * commit or another writer may have cleared those bits already. */
 static void retry_if_clears_setid(struct cvfs_request *r)
 {
     const struct fuse_setattr_in *in = r->arg;
@@ -186,7 +187,7 @@ static bool is_acl(const struct cvfs_request *r)
 
 /* Returns whether the attribute is in system.* and no ACL. Those are refused without a request, since ls queries them
  * for each file. */
-static bool is_foreign(const struct cvfs_request *r)
+static bool is_unsupported_xattr(const struct cvfs_request *r)
 {
     return begins_with(r, "system.") && !is_acl(r);
 }
@@ -210,19 +211,19 @@ static void got_value(struct cvfs_request *r)
 
 /* Returns whether the attribute is in security.*, whose absence is cached, since the kernel and ls query it for each
  * file. Others are fetched each time, so that another host's change shows at once. */
-static bool is_of_system(const struct cvfs_request *r)
+static bool is_security_xattr(const struct cvfs_request *r)
 {
     return begins_with(r, "security.");
 }
 
 void cvfs_op_getxattr(struct cvfs_request *r)
 {
-    if (is_foreign(r)) {
+    if (is_unsupported_xattr(r)) {
         cvfs_reply_error(r, -EOPNOTSUPP);
         return;
     }
     begin(r, CURVINE_GETXATTR);
-    if ((is_of_system(r) && cvfs_plain_is(&r->fs->plain, r->q.inode, r->start_ns)) ||
+    if ((is_security_xattr(r) && cvfs_plain_is(&r->fs->plain, r->q.inode, r->start_ns)) ||
         (is_acl(r) && cvfs_plain_lacks_acl(&r->fs->plain, r->q.inode, r->start_ns))) {
         cvfs_reply_error(r, -ENODATA);
         return;
@@ -254,8 +255,8 @@ static void xattr_set(struct cvfs_request *r)
 void cvfs_op_setxattr(struct cvfs_request *r)
 {
     const struct fuse_setxattr_in *in = r->arg; /* only the first two fields are valid: SETXATTR_EXT is not in use */
-    if (is_foreign(r) || in->size > r->b.n) {
-        cvfs_reply_error(r, is_foreign(r) ? -EOPNOTSUPP : -EINVAL);
+    if (is_unsupported_xattr(r) || in->size > r->b.n) {
+        cvfs_reply_error(r, is_unsupported_xattr(r) ? -EOPNOTSUPP : -EINVAL);
         return;
     }
     begin(r, CURVINE_SETXATTR);
@@ -270,13 +271,13 @@ void cvfs_op_removexattr(struct cvfs_request *r)
 {
     if (strcmp(r->a.p, CVFS_PROBE_XATTR) == 0)
         return cvfs_reply_error(r, -ENODATA);
-    if (is_foreign(r)) {
+    if (is_unsupported_xattr(r)) {
         cvfs_reply_error(r, -EOPNOTSUPP);
         return;
     }
     begin(r, CURVINE_REMOVEXATTR);
-    /* The kernel removes this attribute itself before a write, perhaps by a descriptor that outlived the permission.
-     * From any other caller it demands CAP_SETFCAP. */
+    /* Remove security.capability as root. The kernel removes it itself before a write, perhaps by a descriptor that
+     * outlived the permission. From any other caller the kernel demands CAP_SETFCAP. */
     r->as_root = strcmp(r->a.p, "security.capability") == 0;
     r->q.name = r->a;
     cvfs_submit(r, respond_with_error);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ioctl(2): the two flags of chattr(1) that we keep. The kernel checks who may change them; the master enforces them.
- * One more call returns the id of the mount's cluster. */
+/* Handles ioctl(2): gets and sets the immutable and append-only flags of chattr(1). The kernel checks who may change
+ * them; the master enforces them. One more call returns the id of the mount's cluster. */
 #include <errno.h>
 #include <linux/fs.h>
 

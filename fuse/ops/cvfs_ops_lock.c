@@ -21,13 +21,14 @@ static void respond(struct cvfs_request *r, int result)
     cvfs_waiter_reply(r, result, NULL, 0);
 }
 
-static void dropped(struct cvfs_request *r)
+static void on_pages_dropped(struct cvfs_request *r)
 {
     r->fs->locks.dropping -= r->q.created;
     respond(r, 0);
 }
 
-/* r has its lock. Responds to it after the kernel has dropped the file's pages. */
+/* Responds to a request that has got its lock, after the kernel has dropped the file's pages. changed false: it
+ * drops none, and only waits behind earlier invalidations. */
 static void drop_pages(struct cvfs_request *r, bool changed)
 {
     const struct fuse_lk_in *in = r->arg;
@@ -37,7 +38,7 @@ static void drop_pages(struct cvfs_request *r, bool changed)
     waits->q.created = changed;
     r->fs->locks.dropping += changed;
     cvfs_touch(r->fs, r->q.inode);
-    cvfs_forget_pages(waits, changed ? 0 : NO_PAGES, dropped);
+    cvfs_forget_pages(waits, changed ? 0 : NO_PAGES, on_pages_dropped);
     if (w)
         cvfs_request_end(r);
 }
@@ -78,7 +79,7 @@ static bool begin(struct cvfs_request *r, uint32_t flags)
     return true;
 }
 
-static void tested(struct cvfs_request *r)
+static void on_lock_tested(struct cvfs_request *r)
 {
     const struct curvine_request *q = &r->q;
     const struct fuse_lk_out out = {{q->offset, q->size ? q->offset + q->size - 1 : RANGE_END, q->mode, q->max}};
@@ -91,7 +92,7 @@ static void tested(struct cvfs_request *r)
 void cvfs_op_getlk(struct cvfs_request *r)
 {
     if (begin(r, CURVINE_LOCK_TEST))
-        cvfs_submit(r, tested);
+        cvfs_submit(r, on_lock_tested);
 }
 
 void cvfs_op_setlk(struct cvfs_request *r)
@@ -107,7 +108,7 @@ void cvfs_locks_wait(struct cvfs_request *w)
     pthread_mutex_lock(&s->lock);
     if (s->stopping) {
         respond(w, -ENOTCONN);
-    } else if (w->in->opcode == FUSE_SETLK) { /* a predecessor has taken the lock */
+    } else if (w->in->opcode == FUSE_SETLK) { /* the previous daemon had taken the lock, so only the pages remain */
         w->q.inode = cvfs_inode_of(w->fs, w->in->nodeid);
         drop_pages(w, true);
     } else if (begin(w, CURVINE_LOCK_WAIT)) {

@@ -61,7 +61,7 @@ static void look_up_and_pin(struct cvfs_request *r);
 
 /* Responds to a lookup whose file is now held open (cvfs_retry.h). The name may have changed since it was found, so the
  * kernel must not cache it. */
-static void pinned(struct cvfs_request *r)
+static void on_pinned(struct cvfs_request *r)
 {
     if (r->q.result == -ESTALE)
         return look_up_and_pin(r);
@@ -77,21 +77,21 @@ static void pinned(struct cvfs_request *r)
 
 /* Opens the file that a lookup has found, so that a retried call cannot lose it (cvfs_retry.h). r->scratch is the inode
  * of the last attempt, so each further attempt follows another change of the name. */
-static void pin(struct cvfs_request *r)
+static void pin_found_inode(struct cvfs_request *r)
 {
     if (r->q.result < 0 || r->q.attr.inode == r->scratch || !cvfs_retry_needs_pin(r))
         return looked_up(r);
     r->q.op = S_ISLNK(r->q.attr.mode) ? CURVINE_READLINK : CURVINE_OPEN;
     r->q.inode = r->scratch = r->q.attr.inode;
     r->q.flags = O_RDONLY | O_PATH;
-    cvfs_submit(r, pinned);
+    cvfs_submit(r, on_pinned);
 }
 
 static void look_up_and_pin(struct cvfs_request *r)
 {
     r->q.flags = 0;
     begin(r, CURVINE_LOOKUP);
-    cvfs_submit_or_view(r, pin);
+    cvfs_submit_or_view(r, pin_found_inode);
 }
 
 /* ---- look-ups after a listing ---- */
@@ -101,7 +101,7 @@ static bool respond_from_page(struct cvfs_request *r, const struct cvfs_ahead_re
 {
     struct fuse_entry_out out;
     const struct cvfs_options *o = r->fs->options;
-    /* A mount with a timeout of 0 wants the master's response each time. */
+    /* The mount's timeouts limit the page's age too, since a timeout of 0 asks for the master's response each time. */
     uint64_t most_ms = min(min(o->entry_timeout_ms, o->attr_timeout_ms), (uint64_t)a->lease_ms);
     uint64_t age_ms = (clock_ns() - a->requested_ns) / NS_PER_MS;
     if (age_ms >= most_ms || cvfs_touched_ns(r->fs, a->attr.inode) >= a->requested_ns)
@@ -188,7 +188,8 @@ static void look_up_long_name(struct cvfs_request *r)
     r->q.inode = cvfs_size_look_up(r->fs, r->a.p);
     if (r->q.inode)
         return cvfs_submit_or_view(r, found_for_probe);
-    cvfs_send_vector(r, -ENAMETOOLONG, NULL, 0); /* each probe (cvfs_probe.h) ends like this, so we count no error */
+    /* Every probe's last lookup ends like this (cvfs_probe.h), so it is not counted as an error. */
+    cvfs_send_vector(r, -ENAMETOOLONG, NULL, 0);
     cvfs_reply_none(r);
 }
 
@@ -256,7 +257,7 @@ void cvfs_op_symlink(struct cvfs_request *r)
 
 /* Responds to a LINK, or falls back to a copy. A copy is possible because the kernel accepts a response that names
  * another inode. */
-static void linked(struct cvfs_request *r)
+static void on_linked(struct cvfs_request *r)
 {
     if (r->q.result != -EPERM)
         return on_made(r);
@@ -268,7 +269,7 @@ void cvfs_op_link(struct cvfs_request *r)
 {
     begin_change(r, CURVINE_LINK);
     r->q.inode2 = cvfs_inode_of(r->fs, ((const struct fuse_link_in *)r->arg)->oldnodeid);
-    cvfs_submit(r, linked);
+    cvfs_submit(r, on_linked);
 }
 
 /* ---- removing, renaming ------------------------------------------------------------------------------------------------------ */
@@ -306,8 +307,8 @@ static void reply_to_rename(struct cvfs_request *r)
     cvfs_reply_error(r, r->q.result);
 }
 
-/* Returns until when the kernel's entry of a rename's source may be outdated. If another host has just replaced the
- * source, the kernel would move the entry of the replaced file to the new name. */
+/* Returns until when the kernel's entry of a rename's source may be outdated. The response waits until then: if
+ * another host has just replaced the source, the kernel would move the replaced file's entry to the new name. */
 static uint64_t source_is_outdated_until_ns(const struct cvfs_request *r)
 {
     const uint64_t until_ns = cvfs_forget_outdated_until_ns(r->fs, r->q.inode, name_of(r));
@@ -316,8 +317,9 @@ static uint64_t source_is_outdated_until_ns(const struct cvfs_request *r)
     return max(until_ns, cvfs_forget_outdated_until_ns(r->fs, r->q.inode2, (struct text){r->b.p, r->b.n}));
 }
 
-/* Touches both directories, so that listings which still show the replaced file count as old: see cvfs_ops_dir.c. */
-static void renamed(struct cvfs_request *r)
+/* Finishes a rename. It notes both directories as changed, so that listings which still show the replaced file count
+ * as old: see cvfs_ops_dir.c. */
+static void on_renamed(struct cvfs_request *r)
 {
     if (r->q.result == 0) {
         cvfs_touch(r->fs, r->q.attr.inode);
@@ -340,7 +342,7 @@ static void rename_to(struct cvfs_request *r, uint64_t directory, uint32_t flags
     cvfs_entries_move_begin(&r->fs->entries, from, to);
     if (flags & RENAME_EXCHANGE)
         cvfs_entries_move_begin(&r->fs->entries, to, from);
-    cvfs_submit(r, renamed);
+    cvfs_submit(r, on_renamed);
 }
 
 void cvfs_op_rename(struct cvfs_request *r)

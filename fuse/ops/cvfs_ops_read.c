@@ -32,7 +32,8 @@ static bool fills_changing_pages(const struct cvfs_request *r)
     return !(in->read_flags & FUSE_READ_LOCKOWNER) && !r->handle->read_only;
 }
 
-/* Would the kernel pad the response with zeros that a change could uncover? */
+/* Returns whether the response is short, so that the kernel fills the page with zeros that a later change of the
+ * size could expose. */
 static bool is_padded(const struct cvfs_request *r, uint64_t got)
 {
     const struct fuse_read_in *in = r->arg;
@@ -145,7 +146,7 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
         return -EAGAIN;
     if (n > 1 || (n && (pieces->fd >= 0 || pieces->n > CVFS_DATA_AT)))
         cvfs_readers_call(&r->fs->channel.readers, r->start_ns);
-    /* To the kernel, a short response means the end of the file. */
+    /* Use a short result only at the end of the file, since that is what it means to the kernel. */
     bool good = got == length || offset + (uint64_t)got >= curvine_file_size(file);
     bool splices = good && n == 1 && !is_padded(r, (uint64_t)got) && cvfs_splice_fits(pieces);
     if (splices)
@@ -158,7 +159,7 @@ static int64_t read_at_once(struct cvfs_request *r, struct curvine_file *file, u
     uint8_t *to = r->slot + CVFS_DATA_AT;
     for (unsigned i = 0; good && !*ret_sent && i < n; to += pieces[i++].n)
         good = cvfs_copy(to, &pieces[i]) == 0 && client_stamp_holds(stamps[i]);
-    curvine_pieces_done(file, pin); /* this uses only the pin: after a response the file may be closed */
+    curvine_pieces_done(file, pin); /* this does not touch `file`, which may be closed once the response is sent */
     return good ? got : -EAGAIN;
 }
 
@@ -189,7 +190,7 @@ void cvfs_op_read(struct cvfs_request *r)
         atomic_store_explicit(&h->moves_atime, r->fs->atimes.strict, memory_order_relaxed);
         cvfs_atime_note(&r->fs->atimes, h->inode);
     }
-    /* The end of asynchronous I/O updates the attributes (fuse_aio_complete). */
+    /* A direct read may be asynchronous, and its end then updates the kernel's attributes (fuse_aio_complete). */
     if (in->flags & O_DIRECT && !h->read_only)
         cvfs_node_updated(&r->fs->nodes, h->inode);
     r->response_bytes = in->size;

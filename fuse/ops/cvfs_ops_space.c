@@ -37,7 +37,8 @@ static void allocated(struct cvfs_request *r)
     cvfs_forget_await_unpaused(r, r->in->pid, reply_allocated);
 }
 
-/* The library takes the same modes. Others (collapse, insert) get EOPNOTSUPP, as they do from the kernel itself. */
+/* Handles fallocate(2). The library's modes have the same numbers. Other modes (collapse, insert) get EOPNOTSUPP, as
+ * they do from the kernel itself. */
 void cvfs_op_fallocate(struct cvfs_request *r)
 {
     const struct fuse_fallocate_in *in = r->arg;
@@ -50,7 +51,7 @@ void cvfs_op_fallocate(struct cvfs_request *r)
     cvfs_submit(r, allocated);
 }
 
-static void found(struct cvfs_request *r)
+static void on_seek_done(struct cvfs_request *r)
 {
     struct fuse_lseek_out out = {.offset = r->q.offset};
     if (r->q.result < 0)
@@ -59,7 +60,7 @@ static void found(struct cvfs_request *r)
         cvfs_reply_data(r, &out, sizeof(out));
 }
 
-/* The numbers of whence are lseek(2)'s. */
+/* Handles lseek(2) to data or holes. The library's numbers for whence are the same. */
 void cvfs_op_lseek(struct cvfs_request *r)
 {
     const struct fuse_lseek_in *in = r->arg;
@@ -67,5 +68,5 @@ void cvfs_op_lseek(struct cvfs_request *r)
         return;
     r->q.flags = in->whence;
     r->q.offset = in->offset;
-    cvfs_submit(r, found);
+    cvfs_submit(r, on_seek_done);
 }

@@ -28,7 +28,7 @@ static bool has_pipe(int device)
     struct stat st;
     if (ends[IN] >= 0 || refused)
         return !refused;
-    /* A socket in the device's place would split the response into several messages. */
+    /* Splice only to a character device. A socket in its place would split the response into several messages. */
     refused = fstat(device, &st) < 0 || !S_ISCHR(st.st_mode) || pipe2(ends, O_CLOEXEC | O_NONBLOCK) < 0 ||
               fcntl(ends[IN], F_SETPIPE_SZ, PIPE_BYTES) < 0;
     if (refused)

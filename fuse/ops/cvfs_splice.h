@@ -11,7 +11,7 @@
 #include "client/curvine.h"
 
 #define CVFS_SPLICE_MAX                                                                                                \
-    (512u << 10) /* with its header, such a piece fills the largest pipe that Linux gives a user by default */
+    (512u << 10) /* with the header, this fills the largest pipe that Linux gives a user by default */
 
 bool cvfs_splice_fits(const struct curvine_piece *piece);
 

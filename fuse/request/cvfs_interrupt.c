@@ -71,7 +71,7 @@ static uint32_t cancel_due(struct cvfs *fs)
         uint64_t unique = atomic_load(&r->unique), since = atomic_load(&r->interrupted);
         if (!unique || !since || !cvfs_request_ref_unique(r, unique))
             continue;
-        /* An interrupt may have come during this loop, so we read the clock after it. */
+        /* Read the clock anew for each request, since its interrupt may have come during this loop. */
         if (r->cancellable && is_due(r, clock_ns() - since))
             cancel_one(r);
         left++;
@@ -141,7 +141,7 @@ bool cvfs_locks_interrupt(struct cvfs *fs, uint64_t unique)
     pthread_mutex_unlock(&fs->locks.lock);
     if (!found)
         return false;
-    if (unique) /* without a signal the kernel would pass its own code for EINTR on to the program */
+    if (unique) /* only a real signal may give EINTR; else the kernel would pass its internal code on to the program */
         atomic_store(&found->interrupted, clock_ns());
     cancel_one(found);
     cvfs_request_unref(found);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides how many threads read the kernel's requests. The kernel hands requests to its readers in turn, so each one
- * finds a cold thread on a sleeping core. For short requests one thread is up to twice as fast as two. So the others
- * rest until there is work for them.
+ * finds a cold thread on a sleeping core. For short requests one thread is up to twice as fast as two. So all threads
+ * but one sleep until there is work for them.
  */
 #pragma once
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Responses to the kernel: one writev to the descriptor, then the operation drops its reference. If the kernel no
- * longer wants a response (ENOENT: aborted; ENODEV: unmounted), that is not an error.
+ * Sends responses to the kernel, and converts attributes to its form. A response is one writev to the descriptor, after
+ * which the operation drops its reference. If the kernel no longer wants a response (ENOENT: aborted; ENODEV:
+ * unmounted), that is not an error.
  */
 #include <assert.h>
 #include <errno.h>
@@ -128,7 +129,7 @@ static int errno_of(const struct cvfs_request *r, int code)
     return e > 0 && e < 512 ? e : EIO; /* the kernel accepts no other error numbers */
 }
 
-/* An application sees only EIO, or "no route to host". So the real error is logged, at most once a second. */
+/* Logs the real cause of an error, at most once a second. The application sees only EIO, or "no route to host". */
 static void log_cause(const struct cvfs_request *r, int code)
 {
     static _Atomic uint64_t said_ns;
@@ -271,8 +272,8 @@ static uint64_t entry_timeout_ms(struct cvfs *fs, struct cvfs_name n, const stru
     const bool is_writable = !(attr->flags & CURVINE_READ_ONLY);
     uint64_t ms = min(fs->options->entry_timeout_ms, lease_ms);
     if (!n.name.n || client_key_changes_users(fs->client))
-        return 0;    /* otherwise the kernel would give the name to callers whom the master refuses */
-    if (is_writable) /* a change may have to wait until the entry expires */
+        return 0;    /* no caching, or the kernel would give the name to callers whom the master refuses */
+    if (is_writable) /* limit the timeout, since another host's change may have to wait until the entry expires */
         ms = min(ms, fs->options->deadline_ms / 2);
     return cvfs_entries_give(&fs->entries, n, is_writable, ms, requested_ns, clock_ns());
 }

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The life of a request: it takes a slot, is handed to the library once for each step of its operation, and returns its
- * slot when nobody refers to it any more. The pool is the channel's.
+ * Manages the kernel's requests. Each takes a slot from the channel's pool, is handed to the library once for each step
+ * of its operation, and returns its slot when nobody refers to it any more.
  *
- * The slots share a budget for their memory beyond the heads. Nobody knows the next request, so a thread needs a whole slot's worth before
- * it reads, and gives back what the request does not need. Two rules keep a busy mount at about half of the budget:
+ * The slots share a budget for their memory beyond their first pages (the *head*). Nobody knows the next request, so a
+ * thread needs a whole slot's worth before it reads, and gives back what the request does not need. Two rules keep a
+ * busy mount at about half of the budget:
  *
  *   - Memory that no request needs stays in the slots only up to a sixth of the budget.
- *   - When WRITEs hold a quarter, the next request waits in the kernel, where it costs nothing. It waits only for PAUSE_NS, and only after a
- *     WRITE. So writes that are stuck do not hold up other requests until they have taken the whole budget.
+ *   - When WRITEs hold a quarter, the next request waits in the kernel, where it costs nothing. It waits only for
+ *     PAUSE_NS, and only after a WRITE. So writes that are stuck do not hold up other requests until they have taken
+ *     the whole budget.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -98,8 +100,8 @@ void cvfs_request_settle(struct cvfs_request *r, size_t n)
 
 /* ---- taking and giving back ---- */
 
-/* Touches the slot's pages for a short request in advance. If the daemon is killed while the kernel waits for a page of
- * the slot, the request fails. */
+/* Resets a request, and at the slot's first use touches the pages that a short request needs. Otherwise that request
+ * would fail if the daemon were killed while the kernel waits for such a page. */
 static void prepare(struct cvfs_request *r)
 {
     const struct cvfs_channel *c = &r->fs->channel;
@@ -255,13 +257,15 @@ static void submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r),
     if (for_parent)
         client_submit_parent(fs->client, &r->q);
     else if (!is_repeated && client_submit_anywhere(fs->client, &r->q))
-        ;                        /* then() may have run, and submitted the next step */
-    else if (first && r->record) /* later steps may be repeated */
+        ; /* then() may have run, and submitted the next step */
+    /* Only the first step needs the record against repetition; later steps may safely run twice. */
+    else if (first && r->record)
         client_submit_once(fs->client, &r->q, &r->record->change);
     else
         curvine_submit(fs->client, &r->q);
-    /* The request may have its response by now. But the dispatcher still holds a reference, so r is no other request
-     * yet. Later steps are submitted by the library's thread, when cancelling is allowed already. */
+    /* Allow cancelling once the first step is submitted. The request may have its response by now, but the
+     * dispatcher still holds a reference, so r is not reused yet. Later steps come from the library's thread, when
+     * the flag is set already. */
     if (first)
         atomic_store(&r->cancellable, true);
 }

@@ -31,7 +31,8 @@ static void on_released(struct curvine_request *q)
     t->closing--; /* this comes last, because t may be freed afterwards */
 }
 
-/* Removes a pin, and closes its file. Call this function and the next two under retries.lock. */
+/* Drops a file or symlink that was kept for a retry, and closes the file. Call this function and the next two under
+ * retries.lock. */
 static void unpin(struct cvfs *fs, struct cvfs_pin *p)
 {
     list_remove(&p->link);
@@ -42,7 +43,7 @@ static void unpin(struct cvfs *fs, struct cvfs_pin *p)
     curvine_submit(fs->client, &p->release);
 }
 
-/* Removes the expired pins, and those beyond PINS_MAX. Returns when the next one expires. */
+/* Drops the files kept for retries that have expired, and those beyond PINS_MAX. Returns when the next one expires. */
 static uint64_t unpin_expired(struct cvfs *fs, uint64_t now_ns)
 {
     list_for_each_safe (e, &fs->retries.pins) {
@@ -118,7 +119,7 @@ static void end_retry(const struct cvfs_request *r)
 
 enum step { STEP_OTHER, STEP_OF_PATH, STEP_LAST };
 
-/* Which part can this request have in a call by path? */
+/* Returns whether this request can be part of resolving a path, can complete a call by path, or neither. */
 static enum step step_of(const struct cvfs_request *r)
 {
     switch (r->op ? r->in->opcode : 0) {
@@ -127,7 +128,8 @@ static enum step step_of(const struct cvfs_request *r)
     case FUSE_STATX:
     case FUSE_READLINK:
     case FUSE_GETXATTR:
-    case FUSE_REMOVEXATTR: return STEP_OF_PATH; /* the kernel removes capabilities before a chown */
+    /* REMOVEXATTR too, since the kernel removes capabilities before a chown. */
+    case FUSE_REMOVEXATTR: return STEP_OF_PATH;
     case FUSE_OPEN:
     case FUSE_OPENDIR:
     case FUSE_CREATE:
@@ -259,7 +261,8 @@ static int run_on_last_attributes(struct cvfs_request *r)
 
 static int result_for_removed(struct cvfs_request *r)
 {
-    /* The lookup opens its file, prefetches, or has a file handle. */
+    /* Leave ESTALE to a LOOKUP that runs another operation: it opens its file, prefetches a page, or resolves an NFS
+     * file handle. */
     if (r->in->opcode == FUSE_LOOKUP && r->q.op != CURVINE_LOOKUP)
         return -ESTALE;
     switch (r->q.op) {

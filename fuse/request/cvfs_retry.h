@@ -5,17 +5,19 @@
  * up each of its names again (LOOKUP_REVAL). It does so only once, and never for a call on a descriptor. So calls
  * without a race cost nothing, and these rules hide the ESTALE:
  *
- *   - A thread that has got ESTALE is *retrying*. Its lookups *pin* what they find, so the repeated call cannot lose the race again.
- *     The pin of a file is a handle. The pin of a symlink is a copy of its target.
- *   - A change in a removed directory gets ESTALE, because its path may lead to a new directory by now. The retry gets ENOENT.
- *     A lookup gets ENOENT at once: the kernel does not repeat a mkdir whose lookup has failed (do_mkdirat). That result is right, because
- *     the removal returns only when our kernel has dropped the directory's entry (cvfs_entries.h). So the call began before that.
- *   - A removed directory has its last attributes, no links, no names and no extended attributes. Changing its attributes succeeds.
- *     Symlinks and special files follow this rule too, but a call other than stat first gets its ESTALE.
+ *   - A thread that has got ESTALE is *retrying*. Its lookups keep (*pin*) what they find, so the repeated call cannot
+ *     lose the race again. The pin of a file is a handle. The pin of a symlink is a copy of its target.
+ *   - A change in a removed directory gets ESTALE, because its path may lead to a new directory by now. The retry gets
+ *     ENOENT. A lookup gets ENOENT at once: the kernel does not repeat a mkdir whose lookup has failed (do_mkdirat).
+ *     That result is right, because the removal returns only when our kernel has dropped the directory's entry
+ *     (cvfs_entries.h). So the call began before that.
+ *   - A removed directory has its last attributes, no links, no names and no extended attributes. Changing its
+ *     attributes succeeds. Symlinks and special files follow this rule too, but a call other than stat first gets its
+ *     ESTALE.
  *
- * The kernel does not mark a retry, or the end of a call. So a retry ends with the response that completes its call, or after ten seconds.
- * Threads that we cannot tell apart share their state, and only the time ends it. That is so if the daemon runs in a container.
- * Any thread.
+ * The kernel does not mark a retry, or the end of a call. So a retry ends with the response that completes its call, or
+ * after ten seconds. Threads that we cannot tell apart share their state, and only the time ends it. That is so if the
+ * daemon runs in a container. Any thread.
  */
 #pragma once
 
@@ -50,10 +52,11 @@ void cvfs_retries_stop(struct cvfs *fs); /* call when no request runs; waits unt
 void cvfs_retry_note_reply(const struct cvfs_request *r, int error);
 bool cvfs_retry_is_active(const struct cvfs_request *r);
 
-/* r->q has failed with -ESTALE. Replace that by the result of a local disk, if one of the rules applies. */
+/* Replaces the -ESTALE of r->q by the result that a local disk would give, if one of the rules above applies. */
 void cvfs_retry_replace_stale(struct cvfs_request *r);
 
-/* Returns whether the lookup r has to pin the inode that it has found, r->q.attr. */
+/* Returns whether the lookup r has to keep the inode that it has found (r->q.attr) alive for a retried call. */
 bool cvfs_retry_needs_pin(const struct cvfs_request *r);
-/* Pins the file that r->q has opened, or the symlink that it has read. Takes r->q.file. Errors: -ENOMEM. */
+/* Keeps the file that r->q has opened, or the target of the symlink that it has read, for a retried call. Takes
+ * r->q.file. Errors: -ENOMEM. */
 int cvfs_retry_pin(struct cvfs_request *r);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Requests that wait for other requests of the kernel: for a file lock, or until the kernel has dropped a page that a READ holds. In
- * their slots, enough of them would stop the channel for good. So they move to the heap, and to a row of the state file for a successor.
+ * Moves requests out of their slots if they wait for other requests of the kernel: for a file lock, or until the kernel
+ * has dropped a page that a READ keeps locked. In their slots, enough of them would stop the mount for good. So they
+ * move to the heap, and to a row of the state file for a successor.
  */
 #include "base/clock.h"
 #include "fuse/cvfs_internal.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A daemon, as its supervisor sees it: started by it, or connected from another container. */
+/* Lets the supervisor start, reap and kill a mount's daemon. A daemon is the supervisor's child, or has connected
+ * from another container. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The lease of a silent or absent daemon ends, and other hosts then change files without waiting for it. So the supervisor drops the
- * kernel's pages of all open files that can change. Their readers then wait for a daemon.
+ * Lets the supervisor drop the kernel's cached pages when the daemon is silent or absent. That daemon's lease ends, and
+ * other hosts then change files without waiting for it. So the supervisor drops the pages of all open files that can
+ * change. Their readers then wait for a daemon.
  */
 #pragma once
 

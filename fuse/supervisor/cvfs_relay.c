@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The supervisor's threads that write a daemon's notifications: see cvfs_relay.h. */
+/* Runs the supervisor's threads that write a daemon's cache invalidations to the kernel: see cvfs_relay.h. */
 #include "fuse/supervisor/cvfs_relay.h"
 
 #include <errno.h>

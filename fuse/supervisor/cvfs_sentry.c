@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The process that aborts the connection of a killed supervisor: see cvfs_sentry.h. */
+/* Implements the watchdog process (sentry) that aborts the kernel's connection if a killed supervisor cannot end:
+ * see cvfs_sentry.h. */
 #include "fuse/supervisor/cvfs_sentry.h"
 
 #include <errno.h>
@@ -35,8 +36,8 @@ static _Noreturn void watch(struct cvfs_sentry *s)
     _exit(hangs && write(ABORT_FD, "1", 1) < 0 ? errno : 0);
 }
 
-/* cv and scripts find the supervisor by its command line, so the sentry overwrites its copy. The words lie one after
- * the other. */
+/* Overwrites the sentry's command line, since cv and scripts find the supervisor by that. The words of argv lie one
+ * after the other. */
 static void change_name(char **argv)
 {
     size_t n = 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A process that aborts the kernel's connection if a killed supervisor cannot end.
+ * Runs the *sentry*, a watchdog process that aborts the kernel's connection if a killed supervisor cannot end.
  *
  * The kernel aborts by itself only when the last descriptor of the connection is released (fuse_dev_release() in
  * fs/fuse/dev.c). A thread that writes a notification holds one, and may wait unkillably for a request that no daemon
@@ -17,5 +17,5 @@ struct cvfs_sentry;
  * errno. */
 int cvfs_sentry_new(int abort_fd, char **argv, struct cvfs_sentry **ret);
 
-/* Ends the sentry, which aborts nothing. Call on the thread that called cvfs_sentry_new(). */
+/* Ends the watchdog process without aborting the connection. Call on the thread that called cvfs_sentry_new(). */
 struct cvfs_sentry *cvfs_sentry_free(struct cvfs_sentry *s);

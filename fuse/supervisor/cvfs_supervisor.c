@@ -60,7 +60,8 @@ static bool has_mount(const struct supervisor *s)
 static void notify_child(const struct cvfs_child *c, enum supervisor_type type)
 {
     if (c->fd >= 0)
-        (void)supervisor_send(c->fd, type, 0, NULL, NULL, 0); /* a dead daemon shows when we receive */
+        /* Errors are ignored: the next receive finds a dead daemon. */
+        (void)supervisor_send(c->fd, type, 0, NULL, NULL, 0);
 }
 
 static void respond_to_requester(struct supervisor *s, int result, const char *text)
@@ -95,9 +96,9 @@ static void send_finish(struct supervisor *s, int fd)
     s->served = false;
 }
 
-/* Ends the mount after its daemons have failed. The mount stays, dead: its errors are better than files that are
- * written into the directory below it. A last daemon, which outlives us, sends the remaining changes. If daemons
- * connect by themselves, the next one does that, and the one after it mounts anew. */
+/* Ends the mount after its daemons have failed. The mount point stays, and gives errors: those are better than files
+ * that are written into the directory below it. A last daemon, which outlives us, sends the remaining changes. If
+ * daemons connect by themselves, the next one sends them, and the one after it mounts anew. */
 static void give_up(struct supervisor *s)
 {
     struct cvfs_child last;
@@ -245,7 +246,7 @@ static void receive_from_daemon(struct supervisor *s)
         break;
     case SUPERVISOR_RELAY:
         r = cvfs_relay_start(take_fd(m.fds[0]), s->fds[SUPERVISOR_DEVICE]);
-        if (r < 0 && s->daemon.pid) { /* without the relay the kernel would show old data */
+        if (r < 0 && s->daemon.pid) { /* kill the daemon: without this thread the kernel would show old data */
             log_error(r, "start a thread for the daemon's notifications");
             kill(s->daemon.pid, SIGKILL);
         }
@@ -273,8 +274,8 @@ static void check_candidate(struct supervisor *s, struct cvfs_child c)
     (void)supervisor_send(c.fd, SUPERVISOR_CHECK, 0, NULL, s->fds, 1);
 }
 
-/* Handles a message of the daemon that is to take over. If that candidate ends after its approval, the old daemon may
- * leave all the same. Then the former program continues. */
+/* Handles a message of the new daemon that is to take over. If it ends after its approval, the old daemon may leave
+ * all the same. The supervisor then starts the former program again. */
 static void receive_from_candidate(struct supervisor *s)
 {
     struct supervisor_message m cleanup(supervisor_message_fini);
@@ -471,7 +472,7 @@ static void find_program(struct supervisor *s)
     s->program_fd = open("/proc/self/exe", O_PATH | O_CLOEXEC);
 }
 
-/* Listens at a unix socket. An existing socket that nobody listens at is a former supervisor's. */
+/* Listens at a unix socket. An existing socket that nobody listens at is a former supervisor's, and is removed. */
 static int listen_at(const char *path)
 {
     struct stat st;
