@@ -564,7 +564,7 @@ int block_space_change(struct block_store *s, const struct block_key *key, uint6
                        uint32_t offset, uint32_t n);
 
 /* SEEK_DATA and SEEK_HOLE within the first `length` bytes of a written block. *ret_data is the first data at or after
- * offset, and *ret_hole the first hole after that; both are `length` if there is no data. *ret_holes (may be NULL) is
+ * offset, and *ret_hole the first hole after that; each is `length` if there is none. *ret_holes (may be NULL) is
  * how many of the `length` bytes use no space. A range that was allocated and never written is a hole that uses space.
  * BLOCKING. Errors: -ENODATA nothing of this version is here; -CV_DATA_DAMAGED. */
 int block_space_find(struct block_store *s, const struct block_key *key, uint32_t length, uint32_t offset,

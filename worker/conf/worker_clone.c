@@ -24,8 +24,8 @@ static const char *path_in(const char *dir, const char *name, char out[PATH_MAX]
     return out;
 }
 
-/* A worker that listens on the loopback address records "localhost". It serves a cluster of one machine, such as a
- * laptop, whose name may change with the network. */
+/* A worker that listens on 127.0.0.1 records "localhost", unless worker.host is set. It serves a cluster of one
+ * machine, such as a laptop, whose name may change with the network. */
 void worker_host_describe(const struct worker_options *o, const char *home, char out[WORKER_HOST_SIZE])
 {
     char name[HOST_NAME_MAX + 1] = LOOPBACK, boot[UUID_STRING];
@@ -39,7 +39,7 @@ void worker_host_describe(const struct worker_options *o, const char *home, char
 }
 
 /* The host counts as the same if its name or the directory's identity matches: a new container has another name, but
- * the same directory. */
+ * the same directory. Without worker.host, "localhost" matches any name. */
 enum worker_host worker_host_compare(const struct worker_options *o, const char *home)
 {
     struct buf file cleanup(buf_fini) = {0};

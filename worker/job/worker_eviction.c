@@ -37,7 +37,8 @@ struct space {
     uint64_t used, wanted;     /* bytes, from the leader's last response */
     uint64_t owed;             /* bytes that writers still wait for */
     uint64_t oversized_ns;     /* when the files that are too large to stay will be deleted; 0: none is known */
-    /* The hash of the missing workers at the last complete search for lost files; none begins before sweep_ns. */
+    /* The hash of the down and draining workers at the last complete search for lost files; none begins before
+     * sweep_ns. */
     uint64_t swept, sweep_ns;
     char path[];
 };

@@ -130,8 +130,8 @@ static void check_block(struct worker_scrub *s, const struct block_info *b)
 
 /* ---- passes ----------------------------------------------------------------------------------------------------------------- */
 
-/* Begin a pass if the leader has requested one, or the interval is over. Returns whether there is a block to check
- * now. */
+/* Begin a pass if the leader has requested one, or the interval is over, unless the scrub is paused. Returns whether
+ * there is a block to check now. */
 static bool follow_order(struct worker_scrub *s)
 {
     uint64_t interval_ns = s->core->options->scrub_interval_ms * NS_PER_MS;

@@ -62,7 +62,7 @@ struct reader {
     pthread_mutex_t lock; /* guards the rest */
     struct role role;
     uint64_t period_ends_ns, last_session; /* for counting the new sessions that have their key checked by the leader */
-    uint32_t sessions;                     /* the sessions whose key the leader has checked in this period */
+    uint32_t sessions;                     /* the new sessions of this period, including those beyond the limit */
     uint32_t span_count;
     struct crowding crowding;
     struct span **spans; /* rights to ranges of inodes, by span number; allocated at the first use */

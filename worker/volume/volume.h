@@ -96,7 +96,7 @@ struct volume {
     /* The following fields belong to volume_probe.c, which tests the disk periodically. */
     struct volume_probe *probe;
     _Atomic uint64_t probe_began_ns, probe_took_ns; /* when the running probe began, or 0; how long the last one took */
-    _Atomic uint64_t probe_steps;                   /* odd while the disk's test waits for a system call */
+    _Atomic uint64_t probe_steps;                   /* odd while a test of the disk is running */
 
     /* The following fields belong to volume_queue.c and volume_work.c. */
     struct io_queue queue;
@@ -122,7 +122,7 @@ struct volume {
     uint64_t rescue_bytes; /* written data in memory that belongs on a disk, counted so far in this walk */
     uint64_t cooled_ns;
     bool demoted;       /* the current walk for cold blocks has found some to move */
-    bool unused;        /* no request was using the leaving volume when the current walk began */
+    bool unused;        /* the last walk found nothing to move, and ended while no request used the volume */
     bool cools;         /* the current walk for cold blocks also ages warm ones */
     uint64_t left_over; /* blocks that must still move off the leaving volume, found so far in this walk */
     int leave_error;    /* why a block could not move off the leaving volume */

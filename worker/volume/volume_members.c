@@ -163,9 +163,9 @@ static int format(struct volume *vol, uint32_t *ret_id)
     return block_store_format(vol->path, &id);
 }
 
-/* Check that the directory is this volume. An empty directory is formatted if the volume is new, is memory (empty after
- * a reboot), or is a temporary disk at the start. Any other empty directory is an error, since its disk is probably not
- * mounted. */
+/* Check that the directory is this volume. An empty directory that worker.dirs names is formatted if the volume is new,
+ * is memory (empty after a reboot), or is a temporary disk at the start. Any other empty directory is an error, since
+ * its disk is probably not mounted. */
 static int identify(struct volume *vol, const char **ret_why)
 {
     struct worker_volumes *v = vol->all;

@@ -223,8 +223,9 @@ static int find_route(struct route_shard *s, struct requester *a, struct worker_
 }
 
 /* Check that a route in use still leads to the block's best copy, after the set of volumes has changed: a volume that
- * returned may have a better one. If so, new users wait until the present ones have gone. The shard's lock is released
- * during the search. */
+ * returned may have a better one. If another volume has better written data, or the route's volume is abandoned and no
+ * longer counts for the block, new users wait until the present ones have gone. The shard's lock is released during the
+ * search. */
 static int recheck_route(struct route_shard *s, struct route *r, const struct requester *a)
 {
     struct volume *has cleanup(volume_unholdp) = NULL;
@@ -459,7 +460,7 @@ void route_end_move(struct route *r, struct volume *to)
 
 /* ---- lifetime ---- */
 
-/* A cached route is useful only while its block is in memory. So the routes get a quarter as much memory as the
+/* A cached route is useful only while its block is in memory. So the routes get about a quarter as much memory as the
  * blocks. */
 int volume_routes_init(struct worker_volumes *v)
 {

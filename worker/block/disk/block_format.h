@@ -262,7 +262,7 @@ struct block_row_block {
     };
     union {
         uint32_t unit_crc[2]; /* if packed: the CRC32C of each 64 KiB unit */
-        uint32_t reach;       /* the block's unsynced length; only in files that 0.5 extended (block_unpad.h) */
+        uint32_t reach;       /* the length with unsynced writes; only in files that 0.5 extended (block_unpad.h) */
     };
     union {
         uint64_t checksum_seq; /* packed: as in struct block_row_chunk */

@@ -415,8 +415,8 @@ int block_read_verify(struct block_store *s, const struct block_key *key, uint32
     return r;
 }
 
-/* Returns the unverified chunks that a power cut may have lost. After some reboots, that is nearly all of them. Lock
- * held. */
+/* Returns the unverified chunks that a power cut may have lost. After some reboots, that is nearly all of them. If the
+ * file is missing, verified chunks count too. Lock held. */
 static uint64_t doubted_chunks(const struct block *b)
 {
     if (!b->file || b->lost)

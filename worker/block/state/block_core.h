@@ -146,7 +146,7 @@ struct block_store {
     uint64_t size; /* the requested capacity */
     /* The effective capacity: below size while the disk is full, above it while the store shrinks. */
     uint64_t capacity;
-    uint64_t limit;    /* if used + reserved exceeds this, the file system has less than options.reserve_bytes free */
+    uint64_t limit;    /* if used + reserved exceeds this, the file system has less than its reserve free */
     uint64_t usable;   /* used, plus the file system's free space beyond the reserve */
     uint64_t writable; /* used, plus the free space that written data may take */
     bool limit_stuck;  /* eviction could not get below `limit`, since the last check of the disk */

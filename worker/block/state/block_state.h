@@ -151,7 +151,7 @@ static inline void block_check_state(const struct block *b)
                           b->file->type == (block_dirty(b) ? BLOCK_FILE_BUNDLE : BLOCK_FILE_SEGMENT)));
 }
 
-/* Returns the chunks that eviction may drop, because they can be fetched again. */
+/* Returns the chunks that eviction may drop, because they can be fetched again. A pinned or lost block has none. */
 static inline uint64_t block_clean_chunks(const struct block *b)
 {
     return b->pinned || b->lost ? 0 : block_dirty(b) ? b->present & ~b->written & ~b->open : b->present;

@@ -111,7 +111,8 @@ static uint32_t read_stamp_of(const struct block_store *s)
 }
 
 /* Count an evicted chunk that is fetched again, and whether that was early: before programs had read 3/4 of the
- * capacity. If most return early, the working set would fit into the store, and unused old data should make room. */
+ * capacity since the eviction. If most return early, the working set would fit into the store, and unused old data
+ * should make room. */
 static void note_return(struct block_store *s, const struct block_ghost *g, uint64_t bytes)
 {
     const double part = (double)bytes / (double)(s->capacity + 1);

@@ -216,7 +216,7 @@ static int recover_names(struct block_store *s)
 }
 
 /* Count the space of unlinked files that clients may still have open. After a reboot no client has any, so their space
- * is freed. */
+ * is freed, unless the index is full. */
 static int recover_left(struct block_store *s)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_LEFT), key;

@@ -53,8 +53,9 @@ int block_change_keeps_rest(const struct block *b, uint32_t offset, uint32_t end
  * Lock held. */
 uint64_t block_change_partly(const struct block *b, uint32_t offset, uint32_t end);
 
-/* Take the block's exclusive lock (claim), and wait up to half a second for fills that overlap a change of [offset,
- * end). Lock not held, BLOCKING. Errors: -CV_BUSY a fill takes longer; the block is claimed all the same. */
+/* Take the block's exclusive lock (claim), and wait up to half a second for fills of the chunks that a change of
+ * [offset, end) touches or extends. Lock not held, BLOCKING. Errors: -CV_BUSY a fill takes longer; the block is claimed
+ * all the same. */
 int block_change_claim(struct block_store *s, struct block *b, uint32_t offset, uint32_t end);
 
 /* Returns the block's last chunk if the block grows past its partial end. No fill may own that chunk meanwhile. */

@@ -77,7 +77,8 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         }
         return x;
     }
-    /* The old content is clean. If the grant's base is our version, it was uploaded, even if no notice of that came. */
+    /* Dirty content counts as clean if the grant's base is its version: it was uploaded, even if no notice of that
+     * came. */
     if (!block_dirty(b) || g->base_version == b->version) {
         x.base_version = b->version;
         x.base_length = b->length;

@@ -7,7 +7,8 @@
 /* Like block_store_sync(), but skips the large sequential writes that are left to paced writeback (block_flow.h). */
 int block_store_sync_most(struct block_store *s);
 
-/* Sync the whole file system once, because an earlier process may have left bundles unsynced, and no row says which. */
+/* Sync the whole file system once, because an earlier process may have left bundles unsynced, and no row says which. A
+ * worker's only volume skips this, since it never leaves service. */
 void block_sync_inherited(struct block_store *s);
 
 /* At start: after a reboot, mark the data that the last boot did not sync as doubtful. */
