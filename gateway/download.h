@@ -10,7 +10,7 @@
 enum download_way {
     DOWNLOAD_COPY,
     DOWNLOAD_ONE_FILE, /* sendfile() sends the whole range from one local file, which `piece` names */
-    DOWNLOAD_PIECES,   /* the range is long, and is sent from several local files; `piece` names its first bytes */
+    DOWNLOAD_PIECES,   /* the range is long, and is sent by sendfile() in pieces; `piece` names its first bytes */
 };
 
 /* The state of one download. A zeroed struct means that there is none. */

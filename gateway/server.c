@@ -67,7 +67,7 @@ struct visit {
     char *target;    /* libmicrohttpd's buffer for the response, while a helper reads into it */
     size_t n, capacity;
     uint64_t at;       /* the position in the response */
-    uint64_t position; /* the position in a download that is sent from several local files */
+    uint64_t position; /* the position in a download that is sent in pieces (DOWNLOAD_PIECES) */
     int64_t fetch;     /* the result of a helper's read */
 };
 

@@ -269,9 +269,10 @@ static int copy_in_store(struct call *c, const struct completion *m)
     return r == -EXDEV || r == -CV_SOURCE_CHANGED ? NOT_IN_PLACE : r;
 }
 
-/* Returns whether the upload's sparse data file (s3_staging.h) can become the object. It cannot if it holds a part
- * beyond the last listed one: that part would be truncated, but the upload must stay intact in case the completion
- * fails. */
+/* Returns whether the upload's sparse data file (s3_staging.h) can become the object. The listed parts must be numbered
+ * from 1 without gaps, and all but the last must have one length. The file must hold one of them, and no part may be in
+ * the middle of a write. Nor may it hold a part beyond the last listed one: that part would be truncated, but the
+ * upload must stay intact in case the completion fails. */
 static bool fits_data_file(const struct completion *m)
 {
     const uint64_t length = m->chosen[0]->size;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Serves the S3 tagging of objects and buckets. The tags are stored in the object's record, in the format of the header
- * x-amz-tagging.
+ * Serves the S3 tagging of objects and buckets. The tags are stored in the record of the object or bucket, in the
+ * format of the header x-amz-tagging.
  */
 #include <ctype.h>
 
