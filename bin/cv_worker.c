@@ -171,8 +171,8 @@ static int await_masters(const char *masters, struct curvine **ret)
     }
 }
 
-/* With worker.temporary, formats the disks as a new worker if they are all empty. The masters supply the cluster's id.
- * Returns an exit status. */
+/* With worker.temporary, creates a new worker if all disks are empty. This formats one directory; the others are
+ * formatted when they are opened. The masters supply the cluster's id. Returns an exit status. */
 static int format_temporary(struct daemon *d, const struct worker_options *o)
 {
     struct buf masters cleanup(buf_fini) = {0};
