@@ -55,7 +55,8 @@ static uint32_t known_incarnation(const struct config *config, const struct mani
 }
 
 /* Checks whether masters of the backup's cluster still run. If so, a restore under the same id is refused, because the
- * new incarnation would take their workers away. Otherwise their leader supplies the latest state of the keys. */
+ * new incarnation would take their workers away. For a restore under a new id, their leader supplies the latest state
+ * of the keys. */
 static int search_for_survivors(struct restore *x)
 {
     struct cluster_view view cleanup(cluster_view_fini) = {0};

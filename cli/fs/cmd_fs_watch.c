@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cv fs watch prints the changes that any host makes below a path. It holds leases as a mount does, and checks each
  * name for which the master sends a change notice. It also lists everything periodically. That renews the leases. It
- * also finds changes in a bucket, and in a directory that too many clients share for the master to lease it. */
+ * also finds changes in a bucket, and in a directory that gets no lease because it has changed while too many clients
+ * shared it. */
 #include <errno.h>
 #include <limits.h>
 #include <poll.h>

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cv fsck: checks the link counts, and other damage that only whole tables show. An inode is a suspect when the walk of
- * the tree met it more or less often than its link count says. That proves  * nothing, since names move during a walk.
- * So cv reads each suspect's `stamp`, a value that every link, unlink and  * rename changes. It then counts the
- * suspects' names in the table of names, and reads the stamps again. The count is  * exact where the stamp is
- * unchanged. */
+ * the tree met it more or less often than its link count says. That proves nothing, since names move during a walk. So
+ * cv reads each suspect's `stamp`, a value that every link, unlink and rename changes. It then counts the suspects'
+ * names in the table of names, and reads the stamps again. The count is exact where the stamp is unchanged. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/stat.h>

@@ -65,8 +65,8 @@ static int take_keys_of_profile(struct attachment_params *p, const struct aws_pr
     return r;
 }
 
-/* Takes the credentials from an AWS profile, or from a web identity in the environment. A named profile always wins.
- * The default profile wins only if it has a role without a token file. */
+/* Takes the credentials from an AWS profile, or from a web identity in the environment. If the environment has a web
+ * identity, the profile is used only if it is `named`, or has a role without a token file. */
 static int take_keys(struct attachment_params *p, const struct aws_profile *a, bool named, char *why, size_t size)
 {
     const char *reason = NULL;
@@ -89,7 +89,7 @@ static int take_endpoint(struct attachment_params *p, const struct aws_profile *
 
 /* Takes the endpoint, region and addressing style from the AWS profile. Keys given by --param may be for another
  * service than the profile's. So with such keys the profile supplies no endpoint and no style, and supplies the region
- * only if no endpoint is set, which means AWS. */
+ * only if no endpoint is set, which means AWS. AWS's FIPS and dual-stack settings apply in either case. */
 static int take_place(struct attachment_params *p, const struct aws_profile *a, bool keys_given)
 {
     const char *style = a->value[AWS_SETTING_ADDRESSING];

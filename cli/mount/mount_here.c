@@ -290,10 +290,9 @@ static int start(struct cli *cli, const char *const *argv, const char *path, con
                         "cv-fuse does not serve '%s' yet", point);
     if (r < 0)
         return cli_fail(cli, r, NULL, "cv-fuse ended while it mounted :%s at '%s'", path, point);
+    /* cv local up prints to stderr, because a shell may evaluate its stdout. */
     if (cli->form == OUT_TABLE)
-        print_text(cli->command == cli_command_named("local up") ? stderr
-                                                                 /* A shell may evaluate cv local up's stdout. */
-                                                                 : stdout,
+        print_text(cli->command == cli_command_named("local up") ? stderr : stdout,
                    "mounted :%s at %s (pid %d, log %s)\n", path, point, (int)pid, log);
     return CLI_OK;
 }

@@ -254,8 +254,8 @@ static int drain(struct node *n)
     return CLI_FAILED;
 }
 
-/* Removes a drained worker. It first waits for one lease term, because readers may still use a layout from before the
- * last move. */
+/* Removes a drained worker. If the worker is up, this first waits for one lease term, because readers may still use a
+ * layout from before the last move. */
 static int remove_drained(struct node *n)
 {
     for (uint32_t ms = 0; ms < n->lease_ms && n->worker.up && !interrupted(); ms += STEP_MS)

@@ -17,7 +17,7 @@ int drain_count(struct curvine *cv, uint64_t worker, struct drain_count *ret);
 struct drain_options {
     uint64_t worker;
     bool up;          /* the worker is up; otherwise only blocks that have another replica can move */
-    uint64_t wait_ms; /* after the last block has moved, how long to wait for files that are open for writing */
+    uint64_t wait_ms; /* how long to wait for files that are open for writing, while no block moves */
 };
 
 /* Waits while blocks move, and shows progress and failures on stderr. ret_left is the data that the worker still holds.
