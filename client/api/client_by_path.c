@@ -29,7 +29,8 @@ _Static_assert(CURVINE_BUCKET_FIRST == ATTR_STORE_FIRST, "programs see the flags
 static void restart(struct path_call *p);
 
 /* Restarts the operation if one of its inodes was removed (-ESTALE), since the path may lead to a new inode by now.
- * Returns whether it did. Each further attempt follows another removal, so the attempts need no limit. */
+ * Returns whether it did, which it does not twice in a row for the same inodes. So each further attempt follows another
+ * removal, and the attempts need no limit. */
 static bool restarts(struct path_call *p, int result)
 {
     const uint64_t inodes = hash_u64(p->step.inode) ^ p->step.inode2;
@@ -302,8 +303,8 @@ static void start_open(struct path_call *p)
         open_existing(p);
 }
 
-/* Ends a read by ticket. Any failure but a timeout becomes -ESTALE, so the file is looked up by name, which decides
- * what the failure means. */
+/* Ends a read by ticket. Any failure but a timeout becomes -ESTALE, and so does a read of another version than the
+ * ticket's. The file is then looked up by name, which decides what the failure means. */
 static void on_read_by_ticket(struct path_call *p, int result)
 {
     const bool counts = result >= 0 ? client_ticket_holds(p->file, p->request->attr.version) : result == -CV_DEADLINE;

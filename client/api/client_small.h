@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Caches the content of small files for CURVINE_KEEP_SMALL. An entry belongs to one version of a file, and each open
- * names the current version. So nothing has to invalidate an entry. Any thread for a light file, otherwise on the loop.
+ * Caches the content of small files for CURVINE_KEEP_SMALL. An entry belongs to one state of a file: its size, version,
+ * ctime and count of overwrites. Each open names the current state, so nothing has to invalidate an entry. Any thread
+ * for a light file, otherwise on the loop.
  */
 #pragma once
 
