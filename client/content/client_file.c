@@ -259,6 +259,7 @@ uint64_t curvine_file_size(const struct curvine_file *file)
 {
     if (file->is_light)
         return file->light->object.attr.size;
-    /* Never below the size at the open, so a truncation gives an error and not EOF. */
+    /* With CURVINE_ONE_STATE the size never falls below that at the open, so a truncation gives an error and not
+     * EOF. */
     return max(client_size(file->inode), file->state.checked ? file->state.size : 0);
 }
