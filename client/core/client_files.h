@@ -82,7 +82,7 @@ struct client_content {
     pthread_rwlock_t endings;
     _Atomic uint64_t memory_bytes;    /* a copy of the option memory_bytes for other threads; the value may grow */
     _Atomic uint64_t write_bytes_max; /* the limit that client_limit_memory() sets */
-    uint64_t slow_until_ns;           /* until this time, a write has only one message in flight: client_piece.c */
+    uint64_t slow_until_ns;           /* until this time, the client sends one piece at a time: client_piece.c */
     struct client_pages pages;
     struct client_tasks {
         struct loop_group *loops; /* the data loops, which are created with the first task */
@@ -193,7 +193,8 @@ static inline bool client_inode_dirty(const struct client_inode *in)
     return in->pending.dirty_generation != in->pending.committed_generation;
 }
 
-/* Returns how many bytes a stream may have in flight: a quarter of memory_bytes, clamped between `least` and `most`. */
+/* Returns a limit for the write data of all files together: a quarter of memory_bytes, clamped between `least` and
+ * `most`. */
 static inline uint64_t client_window(const struct curvine *cv, uint64_t least, uint64_t most)
 {
     return min(max(cv->options.memory_bytes / 4, least), most);

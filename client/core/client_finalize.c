@@ -70,8 +70,9 @@ struct curvine_file *client_finalize_next(const struct client_inode *in)
     return NULL;
 }
 
-/* A commit without f also finalizes if no open file has unfinished changes. It carries times or holes that came
- * after the finalization, and no close follows that would finalize again. */
+/* In an attachment, a commit without f also finalizes, unless an open file has unfinished changes or lost writes. Such
+ * a commit may carry times or holes that came after the finalization, and no close follows that would finalize
+ * again. */
 uint8_t client_finalize_of_commit(const struct client_inode *in, const struct curvine_file *f)
 {
     if (f)

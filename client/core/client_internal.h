@@ -202,7 +202,7 @@ struct client_provisional {
     /* The log of provisional changes, NULL if none are used; the same pointer if the library owns the log. */
     struct change_log *log, *change_log;
     enum provisional_use use;
-    /* The newest acknowledged change's number; a majority of masters has all changes up to `done`. */
+    /* The highest number of an acknowledged change; a majority of masters has all changes up to `done`. */
     uint64_t newest, done;
     uint64_t newest_of[256];               /* by inode: the number of its newest provisional change */
     uint64_t requesting, requesting_bytes; /* calls in flight for which the log must keep space */
