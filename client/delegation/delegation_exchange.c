@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "client/delegation/delegation_internal.h"
 
-#define RENEW_SHARE 3 /* the lease for delegations is renewed this many times before it ends */
+#define RENEW_SHARE 3 /* the lease for delegations is renewed after 1/RENEW_SHARE of its duration */
 
 struct delegations *delegation_new(struct change_log *log, struct client_view *view, uint32_t uid, uint32_t gid)
 {
