@@ -390,7 +390,7 @@ static void on_submitted(struct loop_job *job)
     if (client_light_promote(q->file) < 0)
         return respond(q, -ENOMEM);
     q->file->inode->had_locks = true;
-    (void)client_finalize_begin(q); /* from now on, the mount's later changes wait for this close */
+    (void)client_finalize_begin(q); /* if this is a mount's RELEASE, later changes wait for its finalization */
     struct request *r = calloc(1, sizeof(*r));
     int result = r ? message_of(q, &r->message) : -ENOMEM;
     if (result < 0) {
