@@ -34,7 +34,7 @@ struct curvine_object {
     _Atomic int refusal;               /* the error with which the cluster refused us; it outlasts a later outage */
     uint64_t ticket_version;           /* the version of a file that a ticket has opened; else 0 */
     struct curvine_request release;
-    uint32_t groups[]; /* the caller's groups, followed by the path and the ETags */
+    uint32_t groups[]; /* the caller's groups, followed by the path and the ETags or generations */
 };
 
 int curvine_object_open(struct curvine_urls *urls, const struct curvine_caller *caller, const char *path,
@@ -86,9 +86,9 @@ static _Atomic uint64_t *slot_of(struct curvine_urls *u, uint64_t hash)
     return &u->matches[hash % u->match_count];
 }
 
-/* Checks that the cached file is the object that the connector has seen. fresh: the master has just queried the
- * store. Without an ETag that is required, since two objects may have the same size and the same mtime in seconds.
- * Errors: -CV_STALE_IDENTITY it is another object; those of client_query(). */
+/* Checks that the cached file is the object that the connector has seen. fresh: the master has just queried the store.
+ * Without an ETag or generation that is required, since two objects may have the same size and the same mtime in
+ * seconds. Errors: -CV_STALE_IDENTITY it is another object; those of client_query(). */
 static int compare_identity(struct curvine_object *o, const struct curvine_attr *attr, bool fresh)
 {
     const struct curvine_identity *id = &o->identity;
@@ -177,8 +177,8 @@ static uint64_t salt_of(const struct curvine_object *o)
     return hash_bytes(hash_bytes(0, numbers, sizeof(numbers)), id->tags, strlen(id->tags));
 }
 
-/* Opens the object's file by its ticket. An earlier open has made that for the whole identity, or the leader has
- * made it for one of the ETags. */
+/* Opens the object's file by its ticket. An earlier open has made that for the whole identity, or the leader has made
+ * it for one of the ETags or generations. */
 static int open_by_ticket(void *object)
 {
     struct curvine_object *o = object;
