@@ -224,7 +224,7 @@ static void start_deadline(struct client_inode *in)
     loop_timer_start(in->cv->loop, &first_buffer(g)->io.timer, first_buffer(g)->io.deadline_ns);
 }
 
-/* Sends the full buffers behind the first one, each in one message. If memory runs out, a buffer waits until it is
+/* Sends the closed buffers behind the first one, each in one message. If memory runs out, a buffer waits until it is
  * the first. */
 static void send_followers(struct client_inode *in)
 {

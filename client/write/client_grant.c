@@ -35,8 +35,8 @@ int client_grant_take(struct client_inode *in, const struct msg_write_grant_resp
         bool ours = old && old->ours && !client_extent_taken(in, old, &e, true);
         uint32_t written = ours ? old->valid : 0;
         uint64_t min_epoch = written ? old->min_epoch : 0;
-        /* Our data carries over only if the block still has its committed length. A shorter block was truncated by
-         * another client. */
+        /* A commit that this grant has overtaken may be repeated only if the block still has its committed length. A
+         * shorter block was truncated by another client. */
         bool carried = ours && e.valid_length >= old->committed;
         if (r == 0)
             r = client_extent_put(in, &e, true);

@@ -92,7 +92,7 @@ static void pause_ungranted(struct client_inode *in, uint32_t first, uint32_t co
 static bool awaits_uploads(struct client_piece *p)
 {
     p->full_ns = p->full_ns ?: clock_ns();
-    /* Not for an allocation, since an upload would release the allocated space. */
+    /* An allocation may wait too, but must not get its own file uploaded: that would release the allocated space. */
     bool may_spill = p->io && (!p->how || p->how == BLOCK_PUNCH);
     return client_space_awaits_uploads(p->in, p->full_ns, may_spill) &&
            clock_ns() + 2 * PAUSE_MAX_MS * NS_PER_MS < p->deadline_ns;
@@ -789,7 +789,8 @@ static struct client_piece *piece_new(struct client_inode *in, struct client_io 
     p->data = data;
     p->deadline_ns = deadline_ns;
     loop_timer_init(&p->timer, on_piece_timer);
-    /* The first buffer's piece goes first, even if it is a retry. */
+    /* The first buffer's piece goes to the front, since it may be a retry, with later buffers' pieces already
+     * queued. */
     if (io && io->gathered && !client_stream_follows(p))
         list_push_front(&in->writer->pieces, &p->link);
     else

@@ -393,7 +393,8 @@ bool client_reopen_bad(struct client_inode *in, uint64_t handle)
 {
     if (in->pending.reopening || is_replaced(in, handle))
         return true;
-    /* Retry several times: the same master may lead again in a new term, without the handle, any number of times. */
+    /* Only consecutive failures count: the same master may lead again in a new term, without the handle, any number of
+     * times. */
     if (in->writer->reopen_tries >= REOPEN_TRIES_MAX)
         return false;
     in->writer->reopen_tries++;

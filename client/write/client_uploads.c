@@ -25,7 +25,8 @@
 #define NONE_NS       NS_PER_S /* the response that no uploads will free space applies to all files for this long */
 #define MOVE_NS       (10 * NS_PER_S) /* a move that takes longer has failed */
 #define MOVE_AGAIN_NS (30 * NS_PER_S)
-/* The most moves without a write in between: a worker may have space for a block, but not for its growth. */
+/* After this many moves without a write in between, moving pauses for MOVE_AGAIN_NS. A worker may have space for a
+ * block, but not for its growth. */
 #define MOVES_IN_VAIN 3
 /* The longest wait for other files' uploads, which may never free space on our worker. */
 #define PATIENCE_NS (60 * NS_PER_S)

@@ -68,7 +68,7 @@ void client_truncated(struct client_inode *in, const struct curvine_attr *attr, 
 
 /* ---- client_gather.c ---- */
 
-/* Copies a write's data into its buffer (io->fill), on the caller's thread. */
+/* Copies a write's data into its buffers (io->fill), for the write's caller. Any thread. */
 void client_gather_collect(struct client_io *io);
 /* Sends buffered writes early; call it when the mtime is set. tar and cp -p set it after their last write, so the
  * worker can store the data while they set owner and mode. */
@@ -88,7 +88,7 @@ bool client_attr_serve(struct client_call *call); /* true: served locally, and t
 void client_reopen_all(struct curvine *cv); /* call after reconnecting to a master */
 void client_reopen_some(struct curvine *cv);
 void client_reopen_one(struct curvine_file *f); /* the next client_reopen_some() reports its handle */
-/* Requests handles for its files at once, and counts them in notices.recalled. */
+/* Requests handles at once for the inode's files from the catalog, and counts them in notices.recalled. */
 void client_reopen_recalled(struct client_inode *in);
 void client_reopen_tick(struct client_inode *in, uint64_t now); /* gets handles for files opened from the catalog */
 

@@ -57,7 +57,7 @@ struct client_full {
     uint64_t requested_ns, responded_ns;
     uint64_t progress;
     bool requesting;
-    bool may_spill; /* uploading this file would free the space */
+    bool may_spill; /* the waiting write allows uploading this file to free its space */
     bool spilling;  /* the file is being uploaded to free its space, so no data is sent, and the tick commits nothing */
     /* `spilling` is set, and no data is in flight any more, so the file's writes are being committed. */
     bool committing;
@@ -178,7 +178,7 @@ void client_files_note(struct client_inode *in);
 /* Returns whether space may become free soon, since a file was just deleted or the trash is being purged. */
 bool client_space_comes(struct curvine *cv);
 /* Returns whether a write that found no free space should retry, because uploads may free some. refused_ns: when the
- * write was first refused. may_spill: uploading this file itself would free the space. */
+ * write was first refused. may_spill: this file itself may be uploaded to free its space. */
 bool client_space_awaits_uploads(struct client_inode *in, uint64_t refused_ns, bool may_spill);
 void client_space_update(struct curvine *cv, uint64_t bytes); /* notes the free space that a worker has reported */
 bool client_space_is_ample(const struct curvine *cv);
