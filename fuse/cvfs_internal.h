@@ -254,8 +254,8 @@ void cvfs_request_take_this(struct cvfs_request *r);     /* takes r, which must 
 void cvfs_request_cool(struct cvfs_request *r);          /* frees the memory of r's slot, except the head */
 /* Frees the part of the slot that r does not need. Call after n bytes were read and dispatched. */
 void cvfs_request_settle(struct cvfs_request *r, size_t n);
-/* Lets r's thread keep the slot for its next request, which takes no lock. Returns true if it does: r has its
- * response and was no WRITE. */
+/* Lets r's thread keep the slot for its next request, which takes no lock. Returns whether it does. Among other
+ * conditions, r must have its response and be no WRITE. */
 bool cvfs_request_reuse(struct cvfs_request *r);
 void cvfs_request_unref(struct cvfs_request *r);
 void cvfs_request_end(struct cvfs_request *r); /* the operation drops its reference */
