@@ -17,6 +17,7 @@
  *
  *     cv-floor cache PORT FILES BYTES DIR    the same mount, which answers from a mapping of the fetched objects, and uploads f0
  *     cv-floor load PORT FILES BYTES
+ *     cv-floor replay|prefetch PORT REQUESTS BYTES THREADS    no mount: sends a reader's requests, each of at most BYTES
  *
  * For tests/bench/figures-accelerators (floor_mirror.h):
  *
@@ -272,13 +273,19 @@ int main(int argc, char **argv)
     void (*run)(void) = strcmp(verb, "serve") == 0 ? serve : strcmp(verb, "load") == 0 ? floor_bucket_load : NULL;
     is_async = argc == 6 && strcmp(argv[1], "async") == 0;
     const bool mounts = argc == 6 && (is_async || strcmp(argv[1], "mount") == 0 || strcmp(argv[1], "cache") == 0);
-    if (!(run || mounts) || !(files = strtoull(argv[3], NULL, 10)) || !(file_bytes = strtoull(argv[4], NULL, 10)))
-        errx(2, "usage: cv-floor serve|mount|async|cache|load PORT FILES BYTES [DIR], or mirror SOURCE DIR");
+    const bool prefetches = argc == 6 && strcmp(argv[1], "prefetch") == 0;
+    const int readers = prefetches || (argc == 6 && strcmp(argv[1], "replay") == 0) ? atoi(argv[5]) : 0;
+    if (!(run || mounts || readers > 0) || !(files = strtoull(argv[3], NULL, 10)) || !(file_bytes = strtoull(argv[4], NULL, 10)))
+        errx(2, "usage: cv-floor serve|mount|async|cache|load PORT FILES BYTES [DIR], "
+                "replay|prefetch PORT REQUESTS BYTES THREADS, or mirror SOURCE DIR");
     address = (struct sockaddr_in){AF_INET, htons((uint16_t)atoi(argv[2])), {htonl(INADDR_LOOPBACK)}};
     has_bucket = run != serve && !is_async && strcmp(argv[1], "mount") != 0;
     if (has_bucket)
         floor_bucket_init(&address, files, file_bytes);
     if (mounts)
         mount_at(argv[5]);
-    run();
+    if (run)
+        run();
+    else
+        floor_bucket_replay((unsigned)readers, prefetches);
 }

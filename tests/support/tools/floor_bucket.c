@@ -6,6 +6,7 @@
 #include <isa-l/crc.h>
 #include <netinet/tcp.h>
 #include <openssl/evp.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/mman.h>
 #include <sys/sendfile.h>
@@ -30,6 +31,7 @@ struct transfer {
     char path[LINE_BYTES], header[LINE_BYTES], etag[LINE_BYTES];
     uint64_t at, n; /* in the cache file */
     uint32_t crc;
+    _Atomic bool is_sent;
     sem_t done;
 };
 
@@ -180,6 +182,75 @@ void floor_bucket_load(void)
         }
     }
     thread_pool_fini(&pool);
+}
+
+/* ---- a reader's own requests ---- */
+
+static struct {
+    struct transfer **by_key; /* NULL: nothing is prefetched */
+    _Atomic uint64_t next_read, next_prefetch;
+} replay;
+
+static void read_requests(void)
+{
+    FILE *lines = fopen("floor.requests", "re");
+    char key[LINE_BYTES / 2];
+    for (unsigned long long i = 0, offset, n; i < object_count; i++) {
+        struct transfer *t = &transfers[i];
+        if (!lines || fscanf(lines, "%127s %llu %llu", key, &offset, &n) != 3 || n > object_bytes)
+            errx(1, "floor.requests lacks request %llu", i + 1);
+        snprintf(t->path, sizeof(t->path), "/bucket/%s", key);
+        snprintf(t->header, sizeof(t->header), "range: bytes=%llu-%llu", offset, offset + n - 1);
+        t->at = i * object_bytes;
+        t->n = n;
+        sem_init(&t->done, 0, 0);
+    }
+    fclose(lines);
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    return strcmp((*(struct transfer *const *)a)->path, (*(struct transfer *const *)b)->path);
+}
+
+static void sort_by_key(void)
+{
+    if (!(replay.by_key = calloc(object_count, sizeof(struct transfer *))))
+        errx(1, "no memory");
+    for (uint64_t i = 0; i < object_count; i++)
+        replay.by_key[i] = &transfers[i];
+    qsort(replay.by_key, object_count, sizeof(struct transfer *), compare_keys);
+}
+
+static void prefetch_one(void)
+{
+    for (uint64_t i; replay.by_key && (i = replay.next_prefetch++) < object_count;)
+        if (!atomic_exchange(&replay.by_key[i]->is_sent, true))
+            return thread_pool_post(&pool, &replay.by_key[i]->task, fetch);
+}
+
+static void *read_in_turn(void *arg)
+{
+    for (uint64_t i; (i = replay.next_read++) < object_count;) {
+        const bool was_sent = atomic_exchange(&transfers[i].is_sent, true);
+        prefetch_one();
+        if (was_sent)
+            prefetch_one();
+        else
+            fetch(&transfers[i].task);
+        await(&transfers[i]);
+    }
+    return NULL;
+}
+
+void floor_bucket_replay(unsigned threads, bool prefetches)
+{
+    read_requests();
+    if (prefetches) {
+        sort_by_key();
+        start_pool(LOAD_THREADS);
+    }
+    thread_run_parallel("reader", threads, read_in_turn, NULL);
 }
 
 /* ---- saving ---- */
