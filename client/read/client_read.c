@@ -246,9 +246,10 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
     }
     bool locally = w && io->attempts++ < bound(client_read_turns);
     uint64_t chunk_end = (io->position + s->n + CLIENT_FILL_BYTES - 1) / CLIENT_FILL_BYTES * CLIENT_FILL_BYTES;
-    /* Fetch the chunk in one range with the read-ahead. */
+    /* Fetch the chunk in one range with the read-ahead. From inside a chunk, a range of one chunk's size would touch
+     * two, and the reader would wait for both on one connection. */
     if (locally && f->window && io->position + f->window > chunk_end)
-        client_ahead_run(f, io->position);
+        client_ahead_run(f, io->position / CLIENT_FILL_BYTES * CLIENT_FILL_BYTES);
     /* Get the block only now, because read-ahead frees blocks that nobody waits for. */
     struct client_block *b = w ? client_block_get(in, s->block) : NULL;
     if (b && locally) {
