@@ -275,7 +275,8 @@ int main(int argc, char **argv)
     const bool mounts = argc == 6 && (is_async || strcmp(argv[1], "mount") == 0 || strcmp(argv[1], "cache") == 0);
     const bool prefetches = argc == 6 && strcmp(argv[1], "prefetch") == 0;
     const int readers = prefetches || (argc == 6 && strcmp(argv[1], "replay") == 0) ? atoi(argv[5]) : 0;
-    if (!(run || mounts || readers > 0) || !(files = strtoull(argv[3], NULL, 10)) || !(file_bytes = strtoull(argv[4], NULL, 10)))
+    if (!(run || mounts || readers > 0) || !(files = strtoull(argv[3], NULL, 10)) ||
+        !(file_bytes = strtoull(argv[4], NULL, 10)))
         errx(2, "usage: cv-floor serve|mount|async|cache|load PORT FILES BYTES [DIR], "
                 "replay|prefetch PORT REQUESTS BYTES THREADS, or mirror SOURCE DIR");
     address = (struct sockaddr_in){AF_INET, htons((uint16_t)atoi(argv[2])), {htonl(INADDR_LOOPBACK)}};
