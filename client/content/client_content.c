@@ -13,6 +13,7 @@
 #include "client/rpc/client_query.h"
 
 #define DEFAULT_MEMORY  (128ull << 20)
+#define REPORT_BYTES    (1u << 20)  /* after so much was fetched, a close is reported at once */
 #define TICK_INODES     10000u      /* the pause between ticks gets longer with each this many open inodes */
 #define TICK_PAUSES_MAX UINT64_C(6) /* the longest pause, in units of CLIENT_TICK_MS; leases must be renewed in time */
 
@@ -191,12 +192,23 @@ void client_io_collect(struct curvine_request *q)
     client_gather_collect(io_of(q));
 }
 
+/* A worker cannot evict a file until it hears that we have closed it. A fast reader must not wait for the tick with
+ * that, or its fetches would displace warm data. */
+static void report_closed_files(struct curvine *cv)
+{
+    if (cv->content->fetched_bytes < REPORT_BYTES || cv->state == CLIENT_CLOSING)
+        return;
+    cv->content->fetched_bytes = 0;
+    client_backings_sweep(cv);
+}
+
 static void release(struct client_inode *in)
 {
     client_layout_set_missed(in, false);
     client_chunks_free(in);
     client_blocks_free(in);
     client_writer_free(in);
+    report_closed_files(in->cv);
 }
 
 static const struct client_inode_ops inode_ops = {.init = client_writer_new,

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/slow.h"
+#include "client/core/client_files.h"
 #include "client/core/client_inode.h"
 #include "client/core/client_internal.h"
 #include "client/rpc/client_query.h"
@@ -240,6 +241,7 @@ void client_report_filled(struct curvine *cv, uint64_t inode, uint32_t attachmen
         return;
     count(cv->report, &(struct heat){.inode = inode, .fetch = a.missed});
     count_served(cv, attachment, SERVED_FETCHED_BYTES, a.missed);
+    cv->content->fetched_bytes += a.missed;
 }
 
 /* Counts an open for `cv cost`. The kernel may serve the reads from its cache, but a direct reader would fetch a small
