@@ -412,6 +412,17 @@ struct block_export {
  * move the data from under the reader. */
 int block_export(struct block_store *s, const struct block_read *r, struct block_export *ret);
 
+/* Returns whether a local client should get the descriptor of a clean file now, or whether open files would then
+ * displace warm data (block_export.c). evictable: block_store_free_space(). Fast. */
+enum block_export_advice {
+    BLOCK_EXPORT_GIVE,
+    BLOCK_EXPORT_WITHHOLD, /* the client should read by message */
+    BLOCK_EXPORT_RECALL,   /* it should also close its idle descriptors; call block_export_recalled() when it is told */
+};
+enum block_export_advice block_export_advise(struct block_store *s, uint64_t inode, uint64_t file_bytes,
+                                             uint64_t evictable);
+void block_export_recalled(struct block_store *s);
+
 /* An exported file is treated as such until the host boots again, whatever is released: the kernel's mappings of it outlive the
  * descriptors. Once released, it frees its bytes when it goes. BLOCKING. Errors: -ENODATA it was unlinked, or is not exported. */
 int block_export_until_boot(struct block_store *s, uint64_t file_id);

@@ -125,12 +125,30 @@ static bool may_give(const struct worker_request *q)
     return !q->block.epoch || q->flags & BLOCK_FOLLOWS_MOVES || !worker_route_may_move(q->route);
 }
 
+static enum block_export_advice advice_for(const struct worker_request *q)
+{
+    if (q->block.epoch || q->block.file_bytes <= BLOCK_CHUNK_BYTES)
+        return BLOCK_EXPORT_GIVE;
+    return block_export_advise(q->store, q->block.inode, q->block.file_bytes, worker_route_free_space(q->route));
+}
+
+/* Refuse a descriptor that would make eviction take warm data. A recall takes two steps, which clients of all versions
+ * follow: -ENODATA makes the client send block_fill, and -CV_NO_SPACE for that makes it close its idle descriptors. */
+static int follow_advice(struct worker_request *q)
+{
+    const enum block_export_advice advice = advice_for(q);
+    q->recalls = advice == BLOCK_EXPORT_RECALL;
+    return q->recalls ? -ENODATA : advice == BLOCK_EXPORT_WITHHOLD ? -EOPNOTSUPP : 0;
+}
+
 static int open_work(struct worker_request *q)
 {
     q->export.fd = close_fd(q->export.fd);
     int r = may_give(q) ? worker_block_resolve(q, 0) : -EOPNOTSUPP;
     if (r == 0 && q->requested.epoch && !q->block.epoch) /* the first write may put the block into another file */
         r = -EOPNOTSUPP;
+    if (r == 0)
+        r = follow_advice(q);
     if (r == 0)
         r = hold_verified_file(q);
     if (r < 0)
@@ -174,6 +192,9 @@ void worker_open_sent(struct rpc_release *release)
 
 static void opened(struct worker_request *q, int r)
 {
+    struct worker_peer *peer = q->recalls ? rpc_peer_user(q->rpc->peer) : NULL;
+    if (peer)
+        peer->recalled = (struct block_key){.inode = q->block.inode, .index = q->block.index};
     if (r < 0) {
         q->export.fd = close_fd(q->export.fd);
         return worker_request_end(q, r, NULL, NULL);
@@ -196,7 +217,7 @@ static bool is_open_already(struct worker_request *q)
     const struct block_presence *p = &q->presence;
     return q->have && !q->gone && !(q->flags & BLOCK_GENERATIONS_WANTED) && worker_request_route(q, false) == 0 &&
            may_give(q) && check_presence(q) == 0 && !unwatched(q) && p->file_id == q->have && !p->packed &&
-           worker_exports_has(q->net->core->exports, q->session, q->have);
+           worker_exports_has(q->net->core->exports, q->session, q->have) && advice_for(q) == BLOCK_EXPORT_GIVE;
 }
 
 int worker_open_allowed(const struct worker_request *q)

@@ -71,6 +71,7 @@ struct worker_peer {
     struct worker_memory *memory;         /* NULL: the connection has no shared memory */
     char client[HISTORY_CLIENT_MAX];      /* a description of the client, for people */
     char program[SLOW_PROGRAM_SIZE];
+    struct block_key recalled; /* the block at which block_open has begun a recall of descriptors; inode 0: none */
 };
 
 struct worker_request {
@@ -116,6 +117,7 @@ struct worker_request {
     uint64_t missing; /* chunks to be fetched before the request can continue */
     struct block_read read;
     struct block_export export;
+    bool recalls; /* block_open: the client must close its idle descriptors */
     struct block_presence presence;
     struct msg_block_inspect_response inspected;
     struct rec_lineage lineage;

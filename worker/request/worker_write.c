@@ -418,6 +418,25 @@ static void fill_filled(struct worker_request *q, int r)
         worker_request_work(q, fill_work, fill_checked);
 }
 
+/* Returns whether a reader sends this fill because block_open has begun a recall of descriptors (worker_open.c). A fill
+ * of a whole block may be for curvine_extents(), which cannot read by message. */
+static bool ends_recall(struct worker_request *q)
+{
+    struct worker_peer *peer = rpc_peer_user(q->rpc->peer);
+    if (peer->recalled.inode != q->block.inode || peer->recalled.index != q->block.index ||
+        q->flags & (BLOCK_AHEAD | BLOCK_LOAD | BLOCK_PIN | BLOCK_HOST_COPY) ||
+        fill_chunks(q) == worker_chunks(0, q->content))
+        return false;
+    peer->recalled.inode = 0;
+    return true;
+}
+
+static int recall_work(struct worker_request *q)
+{
+    block_export_recalled(q->store);
+    return -CV_NO_SPACE;
+}
+
 void worker_fill_begin(struct worker_request *q)
 {
     struct msg_block_fill m;
@@ -433,6 +452,8 @@ void worker_fill_begin(struct worker_request *q)
         r = -EINVAL;
     if (r < 0)
         return end(q, r);
+    if (ends_recall(q))
+        return worker_request_work(q, recall_work, end);
     if (!m.first && worker_request_misses(q))
         return fill_checked(q, 0);
     worker_request_work(q, fill_work, fill_checked);

@@ -375,6 +375,11 @@ struct block_store *worker_route_store(const struct worker_route *r)
     return r->route->volume->store;
 }
 
+uint64_t worker_route_free_space(const struct worker_route *r)
+{
+    return volume_free_space(r->route->volume);
+}
+
 bool worker_route_misplaces(const struct worker_route *r, uint32_t attachment)
 {
     return volume_misplaces(r->route->volume, attachment);

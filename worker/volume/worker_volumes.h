@@ -124,6 +124,7 @@ int worker_route_wait(struct worker_volumes *v, const struct rec_block *b, enum 
                       struct worker_route **ret);
 struct block_store *worker_route_store(const struct worker_route *r);
 enum tier worker_route_tier(const struct worker_route *r);
+uint64_t worker_route_free_space(const struct worker_route *r); /* the volume's empty and evictable space */
 
 /* The first returns whether the route leads to memory, although the attachment's written data belongs on a disk. The
  * second returns how much written data is misplaced in that way. */

@@ -77,18 +77,24 @@ stream() { # CACHE
     cat $FILE >/dev/null
 }
 
-cross() { # LOAD CACHE small|large
+# The reader keeps each file open after it has read it.
+shards() { # CACHE
+    objects set 1 12 $((mib / 12 << 20)) >keys
+    prepare "$1"
+    (cd m && python3 -c 'import sys; [len(f.read()) for f in [open(key.strip(), "rb") for key in sys.stdin]]') <keys
+}
+
+cross() { # LOAD CACHE small|large|huge
     local cache_mib=256 mib=48 fits=yes prefetched_before used_before
     [ "$3" = small ] || cache_mib=1024 mib=576
+    [ "$3" != huge ] || mib=1536
     [ "$2 $3" != "hot large" ] || fits=no
+    [ "$2 $3" != "hot huge" ] || fits=no
     far_start
     "$1" "$2"
     if [ $fits = yes ]; then has_fetched -le $((mib * 11 / 10)); else has_fetched -le $((mib * 2)); fi
     [ "$2" = hot ] || return 0
-    if [ $fits = no ] && [ ! -e keys ]; then # eviction cannot take parts of an open file, so the reads themselves displace hot data
-        worker_counts prefetch_bytes "$prefetched_before"
-        return
-    fi
+    [ $fits = yes ] || [ -e keys ] || worker_counts prefetch_bytes "$prefetched_before"
     count_anew
     read_hot
     has_fetched -le $((cache_mib * 6 / 10 / 20))
@@ -206,3 +212,26 @@ read_parts() { # KIB...
 @test "a stream: hot cache, small load" { cross stream hot small; }
 # bats test_tags=long
 @test "a stream: hot cache, large load" { cross stream hot large; }
+# bats test_tags=long
+@test "a stream: stale cache, larger than the cache" { cross stream stale huge; }
+# bats test_tags=long
+@test "a stream: hot cache, larger than the cache" { cross stream hot huge; }
+
+# bats test_tags=long
+@test "shards that stay open: stale cache, large load" { cross shards stale large; }
+# bats test_tags=long
+@test "shards that stay open: hot cache, large load" { cross shards hot large; }
+
+# bats test_tags=long
+@test "a large file that is read again and again replaces a hot set that nobody reads any more" {
+    local cache_mib=1024 prefetched_before used_before
+    far_start
+    objects set 1 1 $((576 << 20))
+    prepare hot
+    for _ in 1 2 3 4 5; do
+        count_anew
+        cv --dir c fs cat :/s/set/d000/f0000 >/dev/null
+        echo "$(fetched_mib) MiB were fetched"
+    done
+    has_fetched -le $((576 / 20))
+}

@@ -125,3 +125,76 @@ TEST(readers_by_descriptor_hear_that_a_block_is_forgotten)
     ck_assert_uint_ne(word, before.generation);
     block_store_free(s);
 }
+
+/* ---- files that clients have open ---- */
+
+static void fetch_and_read(struct block_store *s, uint64_t inode, uint32_t index, uint64_t file_bytes)
+{
+    ck_ok(fill(s, key_of(inode, index, 1), place_of(TEST_BLOCK, file_bytes)));
+    ck_ok(check(s, key_of(inode, index, 1), TEST_BLOCK));
+}
+
+/* 36 MiB are warm, which leaves 24 MiB beside the free space that eviction keeps. */
+static struct block_store *store_with_hot_set(void)
+{
+    struct block_store *s = test_new(CAPACITY);
+    for (uint64_t inode = 100; inode < 100 + 36 * MIB / TEST_BLOCK; inode++) {
+        fetch_and_read(s, inode, 0, TEST_BLOCK);
+        ck_ok(check(s, key_of(inode, 0, 1), TEST_BLOCK));
+    }
+    return s;
+}
+
+static uint64_t export_file(struct block_store *s, uint64_t inode)
+{
+    const struct block_key key = key_of(inode, 0, 1);
+    struct block_read rd;
+    struct block_export e;
+    ck_ok(block_read_begin(s, &key, 0, 1, BLOCK_READ_UNCOUNTED, &rd));
+    ck_ok(block_export(s, &rd, &e));
+    block_read_end(s, &rd);
+    close(e.fd);
+    return e.file_id;
+}
+
+TEST(a_growing_file_loses_its_descriptors_before_it_displaces_warm_data)
+{
+    struct block_store *s = store_with_hot_set();
+    uint32_t blocks = 0;
+    while (blocks < 8 * MIB / TEST_BLOCK)
+        fetch_and_read(s, 1, blocks++, CAPACITY);
+    const uint64_t file = export_file(s, 1);
+    ck_assert_int_eq(block_export_advise(s, 1, CAPACITY, CAPACITY), BLOCK_EXPORT_GIVE);
+    while (blocks < 16 * MIB / TEST_BLOCK)
+        fetch_and_read(s, 1, blocks++, CAPACITY);
+    ck_assert_int_eq(block_export_advise(s, 1, CAPACITY, CAPACITY), BLOCK_EXPORT_RECALL);
+    ck_assert_int_eq(block_export_advise(s, 1, 16 * MIB, CAPACITY), BLOCK_EXPORT_GIVE); /* it would be complete */
+    ck_assert_int_eq(block_export_advise(s, 100, TEST_BLOCK, CAPACITY), BLOCK_EXPORT_GIVE);
+    block_export_recalled(s);
+    ck_ok(block_export_release(s, file));
+    ck_assert_uint_eq(s->held_bytes, 0);
+    ck_assert_int_eq(block_export_advise(s, 1, CAPACITY, CAPACITY), BLOCK_EXPORT_WITHHOLD);
+    for (uint32_t i = 0; i < blocks; i++) /* now most reads are hits */
+        ck_ok(check(s, key_of(1, i, 1), TEST_BLOCK));
+    ck_assert_int_eq(block_export_advise(s, 1, CAPACITY, CAPACITY), BLOCK_EXPORT_GIVE);
+    block_store_free(s);
+}
+
+TEST(files_of_a_client_that_does_not_respond_cost_others_only_a_rare_recall)
+{
+    struct block_store *s = store_with_hot_set();
+    uint64_t freed;
+    for (uint64_t inode = 1; inode <= 16 * MIB / TEST_BLOCK; inode++) {
+        fetch_and_read(s, inode, 0, TEST_BLOCK);
+        export_file(s, inode);
+    }
+    fetch_and_read(s, 50, 0, CAPACITY);
+    ck_assert_int_eq(block_export_advise(s, 50, CAPACITY, CAPACITY), BLOCK_EXPORT_RECALL);
+    block_export_recalled(s);
+    ck_assert_int_eq(block_export_advise(s, 50, CAPACITY, CAPACITY), BLOCK_EXPORT_GIVE);
+    fetch_and_read(s, 50, 1, CAPACITY);
+    ck_assert_int_eq(block_export_advise(s, 50, CAPACITY, CAPACITY), BLOCK_EXPORT_RECALL);
+    (void)block_store_evict(s, CAPACITY, &freed);
+    ck_assert_uint_eq(s->held_bytes, 0);
+    block_store_free(s);
+}

@@ -446,6 +446,7 @@ static int checksum_in_file(struct block_fill *f, uint32_t chunk)
     b->filling &= ~bit;
     b->damaged &= ~bit;
     b->doubt &= ~bit;
+    block_count_heat(s, b);
     __atomic_fetch_and(&f->mine, ~bit, __ATOMIC_RELAXED);
     block_space_take(s, (uint64_t)bytes, f->space);
     s->clean_news++;

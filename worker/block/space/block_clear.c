@@ -69,7 +69,7 @@ static int meet_hand(struct clearing *c)
         struct block *b = list_entry(e, struct block, of_file);
         if (passes && c->cools)
             block_cooling_apply(&c->s->loop, &b->heat, 1);
-        block_count_warm(c->s, b);
+        block_count_heat(c->s, b);
     }
     pthread_mutex_unlock(&c->s->lock);
     return passes ? -CV_BUSY : 0;

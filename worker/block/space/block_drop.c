@@ -222,7 +222,7 @@ static int drop_opened(struct block_store *s, struct block *b, uint64_t chunks, 
     if (punch_exported)
         block_trust_announce(s, b); /* a client with an old layout must not read the hole by its descriptor */
     leave_memory(b, chunks);
-    block_count_warm(s, b);
+    block_count_heat(s, b);
     if (last) {
         b->exists = b->epoch != 0;
         b->packed = b->unsaved = false;

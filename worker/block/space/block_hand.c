@@ -71,7 +71,7 @@ static uint64_t cool_block(struct block_store *s, struct pass *p, struct block *
     uint64_t cold = block_heat_cold(&b->heat, chunks), clean = block_clean_chunks(b);
     block_heat_pass(&b->heat, &s->cooling, &s->loop, block_use_time(s), b->used_stamp, chunks,
                     block_charge(b, clean & chunks & ~cold));
-    block_count_warm(s, b);
+    block_count_heat(s, b);
     p->lowered |= (clean & ~cold) != 0;
     p->in_use |= clean != 0;
     return cold;

@@ -151,6 +151,8 @@ struct block_store {
     /* Bytes of unlinked files that clients have open; negative if a release comes between a file's row and its
      * unlink. */
     int64_t left;
+    uint64_t held_bytes;      /* cold data that eviction could take if clients closed their descriptors */
+    uint64_t recall_at;       /* no descriptors are recalled until stats.filled_bytes reaches this */
     uint64_t filling;         /* the part of `reserved` that is for clean data */
     uint64_t left_ns;         /* when `left` last changed */
     uint64_t wanted;          /* bytes that a write waits for, and that clean data may not take */

@@ -17,7 +17,7 @@ static struct block_file **bucket(struct block_store *s, enum block_file_type ty
     return &s->files[hash_u64(key * 2 + (type != BLOCK_FILE_BACKING)) & s->file_mask];
 }
 
-static struct block_file *find(struct block_store *s, enum block_file_type type, uint64_t key)
+struct block_file *block_file_find(struct block_store *s, enum block_file_type type, uint64_t key)
 {
     struct block_file *f = *bucket(s, type, key);
     while (f && (f->type != type || f->key != key))
@@ -151,7 +151,7 @@ int block_file_hold(struct block_store *s, enum block_file_type type, uint64_t k
     int r = 0;
     pthread_mutex_lock(&s->lock);
     struct block_file *f;
-    while ((f = find(s, type, key)) && f->loading)
+    while ((f = block_file_find(s, type, key)) && f->loading)
         pthread_cond_wait(&s->changed, &s->lock);
     if (f) {
         f->refs++;
@@ -215,6 +215,13 @@ bool block_file_exported(const struct block_store *s, const struct block_file *f
 bool block_file_out(const struct block_store *s, const struct block_file *f)
 {
     return (f->exported | BLOCK_EXPORT_ENDS) == s->boot;
+}
+
+void block_file_count_held(struct block_store *s, struct block_file *f)
+{
+    s->held_bytes -= f->held_bytes;
+    f->held_bytes = f->type == BLOCK_FILE_BACKING && f->exported == s->boot ? f->cold_bytes : 0;
+    s->held_bytes += f->held_bytes;
 }
 
 /* ---- descriptors ---- */

@@ -19,19 +19,22 @@ struct block_file {
     uint64_t named;              /* store.names when the file got its last name */
     uint64_t key;                /* inode, or id of a segment or bundle */
     uint64_t id;
-    uint64_t exported;        /* as in struct block_row_file */
-    uint64_t condemned;       /* bytes that leave `used` when the file is unlinked */
-    uint32_t refs;            /* references by blocks and operations */
-    uint32_t users;           /* threads that use fd */
-    uint32_t writers;         /* the users that write */
-    uint32_t changes, synced; /* count of possible writes; that count at the last successful sync */
-    uint32_t enlisted;        /* `changes` when the last group sync began; 0: the file was not part of that sync */
-    int fd;                   /* -1: not open */
-    uint8_t type;             /* enum block_file_type */
-    uint8_t shift;            /* block i begins at i << shift */
-    uint8_t deferred;         /* syncs that left this file to paced writeback (block_flow.c) */
-    bool grew;                /* the file has grown sequentially since the last deferred sync */
-    bool flows;               /* the thread of block_flow.c writes the file back */
+    uint64_t exported;               /* as in struct block_row_file */
+    uint64_t condemned;              /* bytes that leave `used` when the file is unlinked */
+    uint64_t warm_bytes, cold_bytes; /* the evictable data of its blocks in memory */
+    uint64_t held_bytes;             /* the file's part of store.held_bytes */
+    uint32_t growth;                 /* rises by twice the fetched bytes, and falls by those that are read by message */
+    uint32_t refs;                   /* references by blocks and operations */
+    uint32_t users;                  /* threads that use fd */
+    uint32_t writers;                /* the users that write */
+    uint32_t changes, synced;        /* count of possible writes; that count at the last successful sync */
+    uint32_t enlisted; /* `changes` when the last group sync began; 0: the file was not part of that sync */
+    int fd;            /* -1: not open */
+    uint8_t type;      /* enum block_file_type */
+    uint8_t shift;     /* block i begins at i << shift */
+    uint8_t deferred;  /* syncs that left this file to paced writeback (block_flow.c) */
+    bool grew;         /* the file has grown sequentially since the last deferred sync */
+    bool flows;        /* the thread of block_flow.c writes the file back */
     bool loading, busy;
     bool syncing;  /* a thread is in fdatasync */
     bool fresh;    /* the file may have a name that is not synced */
@@ -67,6 +70,9 @@ int block_file_hold(struct block_store *s, enum block_file_type type, uint64_t k
 void block_file_unhold(struct block_store *s, struct block_file *f);
 void block_file_unhold_locked(struct block_store *s, struct block_file *f);
 
+/* Returns the file, or NULL if it is not in memory. Lock held. */
+struct block_file *block_file_find(struct block_store *s, enum block_file_type type, uint64_t key);
+
 /* The resident file of this id, held; NULL: none. Lock held. */
 struct block_file *block_file_hold_id(struct block_store *s, uint64_t id);
 
@@ -101,6 +107,9 @@ void block_file_unuse(struct block_store *s, struct block_file *f);
  * bytes stay charged until the release. */
 bool block_file_exported(const struct block_store *s, const struct block_file *f);
 bool block_file_out(const struct block_store *s, const struct block_file *f);
+
+/* Update store.held_bytes after f's cold_bytes or its export have changed. Lock held. */
+void block_file_count_held(struct block_store *s, struct block_file *f);
 
 /* Note that f has just got a name, so that its folder needs a sync. Lock held. */
 void block_file_named(struct block_store *s, struct block_file *f);

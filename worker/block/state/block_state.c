@@ -32,12 +32,23 @@ void block_note_checked(struct block *b, struct block_file *f)
         list_push_back(&f->trusted, &b->of_trusted);
 }
 
-void block_count_warm(struct block_store *s, struct block *b)
+/* Put these evictable chunks into the sums of the store and of b's file, in place of those that b had there. */
+static void count_chunks(struct block_store *s, struct block *b, uint64_t chunks)
 {
-    const uint64_t chunks = b->file && !b->pinned && !block_dirty(b) ? b->present & b->heat.high : 0;
-    s->stats.warm_bytes -= b->warm_bytes;
-    b->warm_bytes = (uint32_t)min((uint64_t)__builtin_popcountll(chunks) * BLOCK_CHUNK_BYTES, (uint64_t)b->length);
-    s->stats.warm_bytes += b->warm_bytes;
+    const uint32_t warm = block_bytes_of(b, chunks & b->heat.high), cold = block_bytes_of(b, chunks) - warm;
+    s->stats.warm_bytes += (uint64_t)warm - b->warm_bytes;
+    if (b->file) {
+        b->file->warm_bytes += (uint64_t)warm - b->warm_bytes;
+        b->file->cold_bytes += (uint64_t)cold - b->cold_bytes;
+        block_file_count_held(s, b->file);
+    }
+    b->warm_bytes = warm;
+    b->cold_bytes = cold;
+}
+
+void block_count_heat(struct block_store *s, struct block *b)
+{
+    count_chunks(s, b, b->file && !b->pinned && !block_dirty(b) ? b->present : 0);
 }
 
 void block_attach(struct block_store *s, struct block *b, struct block_file *f)
@@ -46,13 +57,14 @@ void block_attach(struct block_store *s, struct block *b, struct block_file *f)
     block_note_checked(b, f);
     if (old == f)
         return;
+    count_chunks(s, b, 0);
     list_remove(&b->of_file);
     if (f) {
         f->refs++;
         list_push_back(&f->blocks, &b->of_file);
     }
     b->file = f;
-    block_count_warm(s, b);
+    block_count_heat(s, b);
     if (old) {
         b->in_file = 0;
         block_file_unhold_locked(s, old);

@@ -45,7 +45,8 @@ struct block {
     } passes[4];         /* readers' recent passes through chunks: block_use.c */
     uint32_t used_s;     /* when the block was last fetched or read; 0: not since it was loaded */
     uint32_t used_stamp; /* the time of the last use, counted in units of evicted data */
-    uint32_t warm_bytes; /* the block's part of stats.warm_bytes */
+    uint32_t warm_bytes; /* the block's part of its file's warm_bytes, and of stats.warm_bytes */
+    uint32_t cold_bytes; /* the block's part of its file's cold_bytes */
     uint32_t refs, readers, writers;
     uint32_t calm;      /* passes of checksum_idle_blocks() since the last write */
     uint16_t claimants; /* threads that wait in block_claim() */
@@ -84,6 +85,12 @@ static inline uint32_t block_chunk_charge(const struct block *b, uint32_t chunk)
 }
 uint64_t block_charge(const struct block *b, uint64_t chunks);
 
+/* Estimates the content of these chunks, in bytes. */
+static inline uint32_t block_bytes_of(const struct block *b, uint64_t chunks)
+{
+    return min((uint32_t)__builtin_popcountll(chunks) * BLOCK_CHUNK_BYTES, b->length);
+}
+
 /* Returns the block, or NULL if it is not in memory. Lock held. */
 struct block *block_find(struct block_store *s, uint64_t inode, uint32_t index);
 
@@ -109,8 +116,9 @@ void block_unclaim(struct block_store *s, struct block *b);
 int block_take(struct block_store *s, uint64_t inode, uint32_t index, struct block **ret);
 void block_give_back(struct block_store *s, struct block *b);
 
-/* Update the store's sum of warm bytes after b's read counts have changed. block_attach() includes this. Lock held. */
-void block_count_warm(struct block_store *s, struct block *b);
+/* Update the sums of warm and cold bytes after b's chunks or their read counts have changed. block_attach() includes
+ * this. Lock held. */
+void block_count_heat(struct block_store *s, struct block *b);
 
 /* Note that b may have verified chunks in f now. block_attach() includes this. Lock held. */
 void block_note_checked(struct block *b, struct block_file *f);

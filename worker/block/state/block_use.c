@@ -7,8 +7,9 @@
 #include "base/bound.h"
 #include "base/hash.h"
 
-#define HOT_CHECKS 4096 /* blocks that one block_store_take_hot() checks */
-#define OLD_PART   8    /* one in this many evicted bytes is old data, so that unread data leaves in the end */
+#define HOT_CHECKS 4096         /* blocks that one block_store_take_hot() checks */
+#define GROWTH_MAX (128u << 20) /* of block_file.growth */
+#define OLD_PART   8            /* one in this many evicted bytes is old data, so that unread data leaves in the end */
 
 /* ---- reads ---- */
 
@@ -29,17 +30,12 @@ static void sample(struct block_store *s, struct block *b, uint64_t chunks)
     b->fetched &= ~chunks;
 }
 
-static uint64_t bytes_of(const struct block *b, uint64_t chunks)
-{
-    return min((uint64_t)__builtin_popcountll(chunks) * BLOCK_CHUNK_BYTES, (uint64_t)b->length);
-}
-
 static void count_read(struct block_store *s, struct block *b, uint64_t chunks)
 {
     block_heat_read(&b->heat, chunks & b->present);
-    block_count_warm(s, b);
+    block_count_heat(s, b);
     sample(s, b, chunks & b->present);
-    s->overflow.read_bytes += bytes_of(b, chunks & b->present);
+    s->overflow.read_bytes += block_bytes_of(b, chunks & b->present);
     b->recent = true;
     b->unread = b->prefetched = false;
     b->used_stamp = block_use_time(s).stamp;
@@ -73,6 +69,8 @@ void block_use_read(struct block_store *s, struct block *b, uint32_t offset, uin
         chunks |= (uint64_t)begins_pass(b, chunk, at - start, to - start, goes_on) << chunk;
     }
     b->next_offset = offset + length;
+    if (b->file)
+        b->file->growth -= min(b->file->growth, block_bytes_of(b, chunks));
     count_read(s, b, chunks);
 }
 
@@ -151,7 +149,7 @@ static void warm_all(struct block_store *s)
         struct block *b = list_entry(e, struct block, lru);
         block_heat_make_warm(&b->heat, b->loading ? 0 : b->present);
         if (!b->loading)
-            block_count_warm(s, b);
+            block_count_heat(s, b);
     }
 }
 
@@ -159,7 +157,7 @@ void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks)
 {
     static const struct block_ghost none;
     const struct block_time t = block_use_time(s);
-    const uint64_t bytes = bytes_of(b, chunks);
+    const uint64_t bytes = block_bytes_of(b, chunks);
     uint32_t tag;
     const struct block_ghost *g = ghost_of(s, b, &tag);
     const uint64_t weight = sample_weight(s, b);
@@ -169,6 +167,8 @@ void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks)
         block_heat_reset(&b->heat, chunks);
     else if (block_heat_fill(&b->heat, &s->loop, t, g->tag == tag ? g : &none, chunks, bytes * weight))
         warm_all(s);
+    if (b->file)
+        b->file->growth = (uint32_t)min(b->file->growth + 2 * bytes, (uint64_t)GROWTH_MAX);
     b->unread = true;
     b->fetched |= chunks;
     b->was_opened &= (b->present & ~chunks) != 0;
@@ -187,7 +187,7 @@ bool block_use_keeps_prefetched(struct block_store *s, struct block *b)
 {
     const bool kept = b->prefetched && !block_loop_is_on(&s->loop);
     b->prefetched = false;
-    s->cooling.cold += kept ? bytes_of(b, block_heat_cold(&b->heat, b->present)) : 0;
+    s->cooling.cold += kept ? block_bytes_of(b, block_heat_cold(&b->heat, b->present)) : 0;
     return kept;
 }
 
@@ -249,7 +249,7 @@ void block_store_set_heat(struct block_store *s, uint64_t inode, uint32_t index,
     else if (b && !b->loading)
         b->heat = (struct block_heat){.low = b->present, .high = b->present};
     if (b && !b->loading)
-        block_count_warm(s, b);
+        block_count_heat(s, b);
     pthread_mutex_unlock(&s->lock);
 }
 

@@ -2,6 +2,12 @@
 /*
  * Exports descriptors of data files to clients of this host. An exported file is only unlinked, never punched, and
  * stays charged until they are closed.
+ *
+ * So eviction cannot take the cold data of an open file, and a large file that is read once would displace warm data.
+ * Cold data *crowds* the store when it takes over half of the space beside the warm data, and leaves less than a quarter
+ * of the capacity. A file *grows* while over half of what is read of it must be fetched. If open files crowd the store,
+ * the reader of a growing file must close its idle descriptors. A growing file that crowds the store by itself is read
+ * by message, so that eviction can follow its reader.
  */
 #include "worker/block/store/block_export.h"
 
@@ -12,6 +18,9 @@
 #include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_file.h"
 #include "worker/block/state/block_space.h"
+
+#define RECALL_PART                                                                                                    \
+    64u /* this part of the capacity is fetched between two recalls, since another client may hold the files */
 
 /* Record the export in the file's row. That needs no sync: the row outlasts this process, and no descriptor outlasts
  * this boot. */
@@ -43,6 +52,7 @@ static int put_exported(struct block_store *s, struct block_file *f, uint64_t ex
         return r;
     pthread_mutex_lock(&s->lock);
     f->exported = exported;
+    block_file_count_held(s, f);
     s->clean_news++;
     pthread_mutex_unlock(&s->lock);
     return 0;
@@ -75,6 +85,38 @@ int block_export(struct block_store *s, const struct block_read *rd, struct bloc
     ret->file_id = f->id;
     ret->segment = f->type == BLOCK_FILE_SEGMENT;
     return r;
+}
+
+/* Returns whether so much cold data crowds the store. Lock held. */
+static bool crowds(const struct block_store *s, uint64_t cold_bytes, uint64_t evictable)
+{
+    const uint64_t kept = s->stats.warm_bytes + s->capacity - block_loop_low_water(&s->loop, s->capacity);
+    const uint64_t space = max(evictable - min(evictable, kept), s->capacity / 100 * BLOCK_COLD_PERCENT);
+    return cold_bytes > space / 2 && cold_bytes + s->capacity / 4 > space;
+}
+
+enum block_export_advice block_export_advise(struct block_store *s, uint64_t inode, uint64_t file_bytes,
+                                             uint64_t evictable)
+{
+    enum block_export_advice advice = BLOCK_EXPORT_GIVE;
+    pthread_mutex_lock(&s->lock);
+    const struct block_file *f = block_file_find(s, BLOCK_FILE_BACKING, inode);
+    if (f && !f->loading && f->growth && f->warm_bytes + f->cold_bytes < file_bytes) {
+        const bool until_boot = block_file_exported(s, f) && f->exported != s->boot;
+        if (s->stats.filled_bytes >= s->recall_at && crowds(s, s->held_bytes, evictable))
+            advice = BLOCK_EXPORT_RECALL;
+        else if (!until_boot && crowds(s, f->cold_bytes, evictable))
+            advice = BLOCK_EXPORT_WITHHOLD;
+    }
+    pthread_mutex_unlock(&s->lock);
+    return advice;
+}
+
+void block_export_recalled(struct block_store *s)
+{
+    pthread_mutex_lock(&s->lock);
+    s->recall_at = s->stats.filled_bytes + s->capacity / RECALL_PART;
+    pthread_mutex_unlock(&s->lock);
 }
 
 int block_export_until_boot(struct block_store *s, uint64_t file_id)
