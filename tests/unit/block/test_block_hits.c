@@ -337,6 +337,27 @@ TEST(prefetched_segments_outlast_stale_files)
     keeps_prefetched(true);
 }
 
+/* In a loop, the hand reaches a segment as soon as it is full. A worker stores several files before their readers come. */
+TEST_TIMEOUT(small_files_of_a_loop_wait_for_their_first_reader, 120)
+{
+    enum { CACHED = 4 * SLOTS, COUNT = 3 * CACHED, GROUP = 6 };
+    const uint32_t length = BYTES - sizeof(struct block_entry_head);
+    struct block_store *s = store_of(CACHED);
+    epochs(s, 3, 0, COUNT, true);
+    for (uint32_t first = 0; first < COUNT; first += GROUP) {
+        bool fetched[GROUP];
+        for (uint32_t i = 0; i < GROUP; i++) {
+            fetched[i] = check(s, key_of(1 + first + i, 0, 1), 64) == -ENODATA;
+            if (fetched[i])
+                ck_ok(fill(s, key_of(1 + first + i, 0, 1), place_of(length, length)));
+        }
+        for (uint32_t i = 0; i < GROUP; i++)
+            if (fetched[i])
+                ck_ok(check(s, key_of(1 + first + i, 0, 1), 64));
+    }
+    block_store_free(s);
+}
+
 TEST(a_scan_of_any_length_leaves_what_was_read_twice)
 {
     struct block_store *s = test_new(4 * MIB);

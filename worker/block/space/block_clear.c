@@ -51,18 +51,19 @@ static uint64_t staying_bytes(struct clearing *c, uint64_t *ret_warm)
 
 /* Decide whether the eviction clock's hand takes this segment. Errors: -CV_BUSY the hand passes, because too much would
  * be copied or readers are expected. */
-static int meet_hand(struct clearing *c)
+static int meet_hand(struct clearing *c, enum block_segment_why why)
 {
     uint64_t warm;
-    bool prefetched = false;
+    bool expects_readers = false;
     pthread_mutex_lock(&c->s->lock);
     list_for_each (e, &c->file->blocks) {
         struct block *b = list_entry(e, struct block, of_file);
         block_heat_cool_if_idle(&b->heat, &c->s->loop, block_use_time(c->s), b->used_stamp);
-        prefetched |= block_use_keeps_prefetched(c->s, b);
+        expects_readers |= block_use_keeps_prefetched(c->s, b);
+        expects_readers |= why != BLOCK_SEGMENT_ANY && block_use_awaits_reader(c->s, b);
     }
     pthread_mutex_unlock(&c->s->lock);
-    bool passes = staying_bytes(c, &warm) > c->length / 4 * 3 || prefetched;
+    bool passes = staying_bytes(c, &warm) > c->length / 4 * 3 || expects_readers;
     c->cools = block_cooling_pass(&c->s->cooling, warm);
     pthread_mutex_lock(&c->s->lock);
     list_for_each (e, &c->file->blocks) {
@@ -288,7 +289,7 @@ int block_clear_segment(struct block_store *s, uint64_t id, enum block_segment_w
         r = -CV_BUSY;
     pthread_mutex_unlock(&s->lock);
     if (r == 0 && !c->keep_cold)
-        r = meet_hand(c);
+        r = meet_hand(c, why);
     if (r == 0)
         r = clear_entries(c);
     if (r == 0 || r == -ENOENT)
