@@ -232,7 +232,7 @@ static void keeps_a_stable_part_beyond_memory(bool packed)
     ck_assert_uint_le(status_of(s).resident_blocks, slots / 20);
     epochs(s, 12, 0, slots / 2, packed);
     ck_assert_uint_ge(epochs(s, 1, 0, slots / 2, packed), 90);
-    epochs(s, 3, 10000, slots * 4 / 5, packed);
+    epochs(s, 1, 10000, slots * 4 / 5, packed);
     ck_assert_uint_ge(epochs(s, 1, 10000, slots * 4 / 5, packed), 90);
     block_store_free(s);
 }

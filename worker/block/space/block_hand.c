@@ -172,7 +172,8 @@ static bool keeps(struct block_store *s, struct pass *p, uint64_t inode, uint32_
     pthread_mutex_lock(&s->lock);
     struct block *b = block_find(s, inode, index);
     const bool kept = b ? !b->loading && (block_use_keeps_prefetched(s, b) || block_use_awaits_reader(s, b))
-                        : evictable && block_use_keeps_old(s, row->file_id, row->length);
+                        : evictable && (block_use_keeps_old(s, row->file_id, row->length) ||
+                                        block_use_keeps_new(s, row->file_id, row->length));
     pthread_mutex_unlock(&s->lock);
     p->lowered |= kept;
     return kept;

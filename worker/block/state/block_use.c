@@ -210,6 +210,13 @@ bool block_use_is_beyond_round(const struct block_store *s, uint64_t id)
     return overflows(s) && id >= s->overflow.round_end;
 }
 
+bool block_use_keeps_new(struct block_store *s, uint64_t id, uint64_t bytes)
+{
+    const bool kept = !block_loop_is_on(&s->loop) && s->overflow.round_end && block_use_is_beyond_round(s, id);
+    s->cooling.cold += kept ? bytes : 0;
+    return kept;
+}
+
 void block_use_round(struct block_store *s)
 {
     s->overflow.round_end = s->id_next;
