@@ -12,6 +12,7 @@ teardown() {
     [ -z "${held:-}" ] || exec {held}<&-
     cluster_stop
     end_started
+    [ -z "${BATS_TEST_COMPLETED:-}" ] || rm -rf c # the caches of all tests together would fill the memory
 }
 
 read_hot() {
