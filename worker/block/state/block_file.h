@@ -19,12 +19,15 @@ struct block_file {
     uint64_t named;              /* store.names when the file's newest directory entry was created */
     uint64_t key;                /* inode, or id of a segment or bundle */
     uint64_t id;
-    uint64_t exported;        /* as in struct block_row_file */
-    uint64_t condemned;       /* bytes of dropped chunks, which leave `used` only when the file is unlinked */
-    uint32_t refs;            /* references by blocks and operations */
-    uint32_t users;           /* threads that use fd */
-    uint32_t writers;         /* those of `users` that write */
-    uint32_t changes, synced; /* count of possible writes; that count at the last successful sync */
+    uint64_t exported;               /* as in struct block_row_file */
+    uint64_t condemned;              /* bytes of dropped chunks, which leave `used` only when the file is unlinked */
+    uint64_t warm_bytes, cold_bytes; /* the evictable data of its blocks in memory */
+    uint64_t held_bytes;             /* the file's part of store.held_bytes */
+    uint32_t growth;                 /* rises by twice the fetched bytes, and falls by those that are read by message */
+    uint32_t refs;                   /* references by blocks and operations */
+    uint32_t users;                  /* threads that use fd */
+    uint32_t writers;                /* those of `users` that write */
+    uint32_t changes, synced;        /* count of possible writes; that count at the last successful sync */
     /* `changes` when the last syncfs (block_group.c) began; 0: that sync did not count this file. */
     uint32_t enlisted;
     int fd;           /* -1: not open */
@@ -69,6 +72,9 @@ int block_file_hold(struct block_store *s, enum block_file_type type, uint64_t k
 void block_file_unhold(struct block_store *s, struct block_file *f);
 void block_file_unhold_locked(struct block_store *s, struct block_file *f);
 
+/* Returns the file, or NULL if it is not in memory. Lock held. */
+struct block_file *block_file_find(struct block_store *s, enum block_file_type type, uint64_t key);
+
 /* Returns a new reference to the file with this id, or NULL if it is not in memory. Lock held. */
 struct block_file *block_file_hold_id(struct block_store *s, uint64_t id);
 
@@ -106,6 +112,9 @@ void block_file_unuse(struct block_store *s, struct block_file *f);
  * in addition, a session has not released it yet, so its bytes count as used until the release. */
 bool block_file_exported(const struct block_store *s, const struct block_file *f);
 bool block_file_out(const struct block_store *s, const struct block_file *f);
+
+/* Update store.held_bytes after f's cold_bytes or its export have changed. Lock held. */
+void block_file_count_held(struct block_store *s, struct block_file *f);
 
 /* Note that f has a new directory entry, so that its folder needs a sync. Lock held. */
 void block_file_named(struct block_store *s, struct block_file *f);
