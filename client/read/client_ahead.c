@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Read-ahead. While a reader continues where it stopped, a window of data ahead of it is fetched. The window grows to
- * four times what was read in sequence, at first up to 128 MiB from a worker on this host (which keeps the data on its
- * disk) and 32 MiB from another one, or more with much memory. We keep the latter in memory, which all such readers
- * share. The owner is requested to fetch what a reader's share does not hold. Any other read closes the window: then
- * only the requested bytes are fetched.
+ * Prefetches the parts of an open file that its reader will probably need next. While a reader continues where it
+ * stopped, a window of data ahead of it is fetched. The window grows to four times what was read in sequence, at first
+ * up to 128 MiB from a worker on this host (which keeps the data on its disk) and 32 MiB from another one, or more with
+ * much memory. Data from another host goes into our memory, which all such readers share. The part of a window that
+ * exceeds the reader's share is only fetched into the cache of the worker that owns it. Any other read closes the
+ * window: then only the requested bytes are fetched.
  *
  *      began      next                  ahead
  *        | was read | readable, on its way |   not requested yet
@@ -15,9 +16,10 @@
  * from its first MiB on, because one connection to an object store is slow. While 32 ranges of all readers are in
  * flight, the next ones are a quarter of their window.
  *
- * The limit of a file's windows and guesses follows the store and the readers. If a reader has waited while a range was
- * fetched, the limit grows by that range, as in TCP's slow start. A range that took over 2 s has mostly queued, and
- * lowers the limit. The worker's queue decides how many of the ranges run at once, as it does for cv load.
+ * The limit of a file's windows and speculative prefetches (*guesses*) follows the store and the readers. If a reader
+ * has waited while a range was fetched, the limit grows by that range, as in TCP's slow start. A range that took over 2
+ * s has mostly queued, and lowers the limit. The worker's queue decides how many of the ranges run at once, as it does
+ * for cv load.
  *
  * A model is read in jumps, but leaves no gaps in the end; a scan of some columns does. All readers of a file count
  * together here, because each rank may read only its part of a tensor. Once they have closed a gap, a reader that jumps
@@ -31,7 +33,8 @@
  * A scan of some columns repeats its jumps in each row group. It gets the next ranges of that pattern, at most as much
  * as it has read.
  *
- * Both guesses need a file of 16 MiB or more. A pattern is followed up to 32 ranges ahead.
+ * Both speculative prefetches, of the rest and of a pattern, need a file of 16 MiB or more. A pattern is followed up to
+ * 32 ranges ahead.
  *
  * The kernel splits a long read into requests of one size. After the first has ended, it sends the second and reads a
  * third ahead. So if the last jump with a read of that size was continued, the chunks of all three are fetched at once.
@@ -55,8 +58,8 @@
 #define RANGE_BYTES  (4u << 20)
 #define RANGE_WIDE   (8u << 20)
 #define WIDE_BYTES   (512u << 20) /* a window of this size has wide ranges */
-#define EXTRA_RATIO  7u           /* extra_bytes is at most this many times the first limit */
-#define CACHE_PART   8u           /* a window takes at most this fraction of a worker's cache */
+#define EXTRA_RATIO  7u           /* a file's limit of read-ahead may grow by this many times its initial value */
+#define CACHE_PART   8u           /* growth stops when a window takes this fraction of the worker's cache */
 #define QUEUED_NS    (2 * NS_PER_S)
 #define JUMP_BYTES   (4u << 20)
 #define FOOTER_BYTES (64u << 10)
@@ -71,10 +74,12 @@
 #define SPLIT_MOST   (1u << 20)
 #define SPLIT_NONE   1u
 #define SPLIT_READS  3u
-#define STRIDE_BYTES (32u << 10) /* smaller reads do not count for a pattern */
+#define STRIDE_BYTES (32u << 10) /* smaller reads are ignored when detecting a pattern of jumps */
 #define FILL_MS      30000
 #define OPEN_MS      5000
-#define REFILL_BYTES (4u << 20) /* a reader's full share of the cache is refilled in such steps, not after each read */
+/* A reader whose share of the memory cache is full reads ahead again after at most this many bytes, not after each
+ * read. */
+#define REFILL_BYTES (4u << 20)
 
 /* ---- the pattern: any thread --------------------------------------------------------------------------------------------- */
 
@@ -124,8 +129,9 @@ static void note_coverage(struct curvine_file *f, uint64_t offset, uint64_t end,
         client_ahead_post(f);
 }
 
-/* Notes a jump, and whether the previous jump's first read was continued. A sequential read that reached the file's end
- * says nothing about that. */
+/* Records the size of the first read after a jump. Also learns from the previous jump whether the kernel splits longer
+ * reads at that size: it probably does if the first read was continued. Reads that reached the file's end teach
+ * nothing. */
 static void note_split(struct curvine_file *f, uint64_t bytes)
 {
     const uint64_t first = get(&f->first_bytes);
@@ -135,8 +141,8 @@ static void note_split(struct curvine_file *f, uint64_t bytes)
     set(&f->first_bytes, bytes);
 }
 
-/* Several threads may read one file, and `began` and `next` may then belong to different ones. So only bytes that were
- * read widen the window. */
+/* Several threads may read one file, so `began` and `next` may come from different threads. The window therefore grows
+ * with the bytes that were really read, not with the distance between those two offsets. */
 bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end)
 {
     uint64_t next = get(&f->next), window = get(&f->window), began = get(&f->began);
@@ -224,7 +230,8 @@ static void on_opened(struct rpc_call *call, int result, const struct rpc_frame 
     call_end(a);
 }
 
-/* Adapts extra_bytes to how a fill went. The worker's weight is the size of its cache in GiB. */
+/* Adapts the file's limit of read-ahead (extra_bytes) after a fill. An error or a slow fill lowers it, and a reader
+ * that had to wait raises it. The worker's weight is the size of its cache in GiB. */
 static void adapt_limit(const struct ahead_call *a, int result, const struct rpc_frame *f)
 {
     struct client_ahead *ahead = &a->block->inode->ahead;
@@ -335,7 +342,7 @@ static uint64_t next_range_bytes(const struct curvine *cv, uint64_t window)
     return range_bytes(is_crowded ? window * (RANGES / CROWD_RANGES) : window);
 }
 
-/* Has a worker fetch the range. Returns how many bytes that covers; 0: none for now. */
+/* Asks worker w to prefetch the range s. Returns how many bytes are covered; 0: no request is possible now. */
 static uint64_t ahead_at_worker(struct client_inode *in, struct client_worker *w, const struct client_seg *s,
                                 bool guess)
 {
@@ -358,7 +365,8 @@ static uint64_t window_at_owners(const struct curvine_file *f)
     return min(get(&f->window), remote_window(f->cv) + get(&f->inode->ahead.extra_bytes));
 }
 
-/* Has the owning workers fetch [from, end) though we have no memory for it, because an object store is slow. */
+/* Asks the workers that own [from, end) to fetch it into their caches. We have no memory for the range, but this still
+ * hides the latency of the object store. */
 static void ahead_at_owners(struct curvine_file *f, uint64_t from, uint64_t end)
 {
     struct client_inode *in = f->inode;
@@ -399,7 +407,7 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
                 return ahead_at_owners(f, at, min(end, from + window_at_owners(f)));
             }
             if (!w && client_copy_request(in, s.block, s.offset))
-                return; /* the next read continues here */
+                return; /* wait for block_keep; the next read resumes the read-ahead */
             n = w ? ahead_at_worker(in, w, &s, false) : ahead_in_memory(in, &s, min(window, share));
         }
         if (n == 0)
@@ -411,7 +419,8 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
 
 /* ---- speculative prefetching ---- */
 
-/* Has the worker that would serve a read at `at` fetch the range. Returns the bytes covered; 0: none for now. */
+/* Asks the worker that would serve a read at `at` to prefetch the range. guess: the prefetch is speculative. Returns
+ * the bytes covered; 0: no request is possible now. */
 static uint64_t request_range(struct client_inode *in, uint64_t at, uint64_t n, bool guess)
 {
     uint64_t owners[CLIENT_OWNERS_MAX];
@@ -452,14 +461,16 @@ static void earn_rest(struct curvine_file *f)
     const uint64_t first = a->coverage.first;
     if (!(f->inode->layout.flags & LAYOUT_PREFETCH))
         return;
-    if (!a->rest_bytes) /* the other tensors of a layer lie on both sides */
+    /* Start before the bytes that were read, since a model's layer has tensors on both sides of them. */
+    if (!a->rest_bytes)
         a->rest_first = (first - min(first, a->coverage.bytes * REST_RATIO / 2)) / RANGE_BYTES * RANGE_BYTES;
     a->rest_earned = max(a->rest_earned, rest_earned(f));
     fetch_rest(f->inode);
 }
 
-/* Returns whether the kernel has probably split a longer read. Without history, only a request of the largest size
- * counts, and not at a round offset, where the program itself has probably chosen that size. */
+/* Returns whether the read after the last jump is probably the first part of a longer one that the kernel has split.
+ * Until we know the kernel's size for splitting, only a read of SPLIT_MOST counts. Its offset must not be a multiple of
+ * that size, or the program has probably chosen the size itself. */
 static bool is_split(const struct curvine_file *f)
 {
     const uint64_t first = get(&f->first_bytes), split = get(&f->split_bytes);
@@ -508,8 +519,8 @@ void client_ahead_job(struct loop_job *job)
 
 /* ---- advice ---------------------------------------------------------------------------------------------------------------- */
 
-/* Prefetches the range that the program has advised. Parts that do not fit are left to the read. Returns a block to
- * wait for, or NULL. */
+/* Prefetches the range of a CURVINE_ADVISE_WILLNEED. Parts that exceed the limits of read-ahead are not prefetched.
+ * Returns a block whose block_keep the caller must wait for, or NULL. */
 static struct client_block *fetch_range(struct client_inode *in, uint64_t from, uint64_t end)
 {
     for (uint64_t at = from, n = 1; at < end && n && client_layout_ready(in, (uint32_t)(at >> in->layout.shift));

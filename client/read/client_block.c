@@ -46,10 +46,11 @@ static void on_report_done(struct rpc_call *call, int result, const struct rpc_f
     struct client_worker *w = container_of(call, struct client_worker, release);
     client_holds_release_done(&w->holds, result);
     if (result == 0)
-        notify_worker(w); /* otherwise the next sweep notifies the worker */
+        notify_worker(w); /* after an error, the next client_backings_sweep() reports again */
 }
 
-/* Reports our closed files to a worker. An evicted file takes space at the worker until then. */
+/* Tells a worker which of its files we have closed. Until then, the worker cannot free the space of those that it has
+ * evicted. */
 static void notify_worker(struct client_worker *w)
 {
     struct msg_block_release m;
@@ -102,7 +103,8 @@ static void unmap_block(struct client_block *b)
     client_map_unref(m);
 }
 
-/* Closes descriptors to stay within the limit: a quarter of the share at a time, since a sweep visits every file. */
+/* At the limit, this closes about a quarter of the allowed descriptors at once, because each sweep has to visit every
+ * file. */
 bool client_backings_make_space(struct curvine *cv)
 {
     descriptors_refresh();
@@ -362,8 +364,8 @@ void client_block_distrust(struct client_inode *in, uint32_t index)
     b->remote_until_ns = b->verify_until_ns = clock_ns() + REMOTE_MS * NS_PER_MS;
 }
 
-/* The worker has no free space, and evicted files free theirs only when nobody has them open. Unmaps all its blocks
- * that are not in use now. The next read opens them again. */
+/* Unmaps all idle blocks of a worker that has refused a fill for lack of space, because an evicted file frees its space
+ * only when nobody has it open. The next read opens the blocks again. */
 static void unmap_idle_blocks(struct curvine *cv, const struct client_worker *w, const struct client_block *refused)
 {
     list_for_each (e, &cv->content->blocks) {
@@ -392,8 +394,8 @@ void client_blocks_let_go_of(struct client_inode *in)
             unmap_block(in->blocks[i]);
 }
 
-/* Returns whether the read only checks the object, as the one at an open does. A large file is often read from its end,
- * so its open does not wait for the first chunk. */
+/* Returns whether this is the read that an open makes to check that the store's object is unchanged, and the file is
+ * large. Such an open does not wait for the first chunk, because a large file is often read from its end. */
 static bool only_checks_object(const struct client_io *io)
 {
     return io->request->flags == CLIENT_READ_FIRST && io->inode->layout.flags & LAYOUT_PREFETCH;
@@ -417,7 +419,7 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
         }
         return call_ended(b, 0);
     }
-    if (result == -CV_STORE_WORKS) { /* the readers continue by message */
+    if (result == -CV_STORE_WORKS) { /* the worker is still fetching; the readers continue by message */
         client_io_extend_all(&b->waiting, clock_ns());
         return call_failed(b, result);
     }
@@ -443,7 +445,8 @@ static void fill_block(struct client_block *b, uint64_t missing)
         call_failed(b, 0);
         return;
     }
-    /* Fill only adjacent chunks: distant readers do not need what lies between them. The others use messages. */
+    /* Fill only the first stretch of adjacent needed chunks, since no reader needs the gaps. The readers of other
+     * chunks wait for a later fill, or read by message. */
     missing &= ~(b->need + (missing & -missing));
     b->filled = missing;
     unsigned first = (unsigned)__builtin_ctzll(missing), last = 63u - (unsigned)__builtin_clzll(missing);
@@ -469,8 +472,8 @@ static bool all_read_in_sequence(const struct client_block *b)
     return true;
 }
 
-/* Wakes the waiting reads after a fill. The fill does not count as an attempt of the reads whose chunks it did not
- * cover. */
+/* Wakes the waiting reads after a fill that has covered only some of them. The other reads get their attempt back, so
+ * that they do not use up their retries. */
 static void wake_for_next_fill(struct client_block *b)
 {
     list_for_each (e, &b->waiting) {

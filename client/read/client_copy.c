@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Host copies (docs/operating/sizing.md). Before the first read of a clean block that another host owns, the worker of
- * this host (the *home* worker) is queried whether it keeps a copy. If it does, it is read as if it were the owner.
- * Otherwise the owner is read, and may still redirect us to the home worker when many hosts read the block. After any
- * error at the home worker, the owner is read.
+ * Decides whether the client reads a block from a *host copy*, which its own host's worker keeps of another worker's
+ * block (docs/operating/sizing.md). Before the first read of a clean block that another host owns, the worker of this
+ * host (the *home* worker) gets a block_keep, which asks whether it keeps a copy. If it does, we read from it as if it
+ * were the owner. Otherwise we read from the owner, which may still redirect us to the home worker when many hosts read
+ * the block. After any error at the home worker, we read from the owner.
  */
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/read/client_read.h"
 
-#define UNREQUESTED_MS 10000 /* a worker that is too slow gets no request for this long */
+#define UNREQUESTED_MS 10000 /* after a block_keep has timed out, the worker gets no other for this long */
 
 struct client_worker *client_copy_worker(struct curvine *cv)
 {

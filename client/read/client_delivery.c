@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The last step of a large READ. The control loop only notes which chunks have the bytes, and chunks never change. A caller that waits
- * copies them itself. The mount writes them to the kernel from where they are. For all others a data loop copies.
+ * Delivers the bytes of a large READ from the memory cache to the caller, without copying on the control loop. That
+ * loop only notes which chunks have the bytes, which is safe because chunks never change. A caller that waits copies
+ * them itself. The mount writes them to the kernel straight from the chunks. For all other callers, a data loop copies.
  */
 #include <stdlib.h>
 #include <string.h>

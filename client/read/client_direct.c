@@ -29,7 +29,8 @@ static void end(struct direct_call *x, int result)
     client_io_finish(io, result);
 }
 
-/* Blocks in one file of the worker share a descriptor. Returns the index of a block that has b, or d->count. */
+/* Returns the index of a block that lies in the worker's file b, or d->count if there is none. Blocks in the same file
+ * share one descriptor. */
 static uint32_t find_sharer(const struct client_direct *d, const struct client_backing *b)
 {
     uint32_t i = 0;
@@ -53,7 +54,8 @@ void client_direct_free(struct client_direct *d)
     free(d);
 }
 
-/* Errors: -ENODATA the worker does not have the whole block. */
+/* Stores the descriptor from block_open_whole as the block's extent. Errors: -ENODATA the worker does not have the
+ * whole block. */
 static int take_response(struct direct_call *x, int result, const struct rpc_frame *f)
 {
     struct client_direct *d = x->io->inode->direct;
@@ -62,7 +64,8 @@ static int take_response(struct direct_call *x, int result, const struct rpc_fra
     int r = client_whole_on_response(x->worker, &x->opening, result, f, &b);
     if (r < 0)
         return r;
-    if (f->fd_count < 2 || d->backings[index]) { /* an older worker, or another thread was faster */
+    /* An older worker sends no second descriptor, or another request has stored the extent first. */
+    if (f->fd_count < 2 || d->backings[index]) {
         client_backing_unref(b);
         return d->backings[index] ? 0 : -EOPNOTSUPP;
     }

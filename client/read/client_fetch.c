@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads from workers on other hosts (block_read), checked against their CRC32C. When a worker does not respond, the
- * next one is tried, then all of them again after a pause, until the deadline. That counts from the last progress of
- * the worker's fetch.
+ * Reads a range of a block from a worker by message (block_read), usually from another host, and checks its CRC32C.
+ * When a worker does not respond, the next one is tried, then all of them again after a pause, until the deadline. The
+ * deadline counts from the last progress of the worker's fetch.
  *
  * A worker that responds may still be useless: its store refuses it, or it is far too slow. Then the read goes to the
  * next one too, but on a budget, like gRPC's retry throttling. A second request that fails uses up a token, and one
@@ -19,9 +19,11 @@
 
 #define PAUSE_MIN_MS 10
 #define PAUSE_MAX_MS 500
-#define CROWD_BYTES  (128u << 10) /* smaller reads are not worth a copy of their chunk */
-#define LOST_MS      1000         /* within this time, a worker that is up again has registered with the master */
-#define RETRY_TOKENS 16u          /* the budget of retries, which gains one token each second */
+/* An overloaded owner redirects only reads of at least this size to a host copy; smaller ones are not worth copying a
+ * chunk. */
+#define CROWD_BYTES  (128u << 10)
+#define LOST_MS      1000 /* within this time, a worker that is up again has registered with the master */
+#define RETRY_TOKENS 16u  /* the budget of retries, which gains one token each second */
 #define RETRY_REWARD 4u
 
 static void attempt(struct client_fetch *f);
@@ -55,8 +57,9 @@ static bool is_shunned(const struct client_worker *w)
     return !w || !w->up || w->avoid & WORKER_AVOID_SICK || w->pace.avoided;
 }
 
-/* Returns whether to leave a worker that responds to pings, but not to this read. A store may be the cause, so only a
- * read of written data can be overdue. */
+/* Returns whether to cancel this read and try the next worker, although the current one responds to pings. That is so
+ * if the worker is known to be slow or sick, or if the read is overdue. A read that may need the store never counts as
+ * overdue, since the store may cause the delay. */
 static bool leaves_slow_worker(struct client_fetch *f)
 {
     if (f->at + 1 >= f->owner_count || clock_ns() < f->sent_ns + CLIENT_READ_SILENT_MS * NS_PER_MS ||
@@ -65,9 +68,9 @@ static bool leaves_slow_worker(struct client_fetch *f)
     return is_shunned(f->transfer.worker) || (!f->block.base_length && client_transfer_is_overdue(&f->transfer));
 }
 
-/* Cancels a read at a silent or slow worker, since another one could serve it. A worker without a replica would have to
- * fetch the block, so we turn to it only when some connection to this worker has failed. Otherwise each data loop would
- * wait for that failure on its own. */
+/* Cancels the read if its worker is silent or slow, so that another worker can serve it. For a clean block, the other
+ * worker would have to fetch it from the store. So silence then counts only after some connection to this worker has
+ * failed. That spares each data loop from waiting for its own connection to fail. */
 static void watch_transfer(struct client_fetch *f)
 {
     const bool may_leave = f->block.epoch || client_worker_is_suspect(f->transfer.worker);
@@ -90,9 +93,9 @@ static void on_pause(struct loop_timer *timer)
         attempt(f);
 }
 
-/* No owner of the block responds. Returns whether to give up, or to wait because they may be restarting. We give up
- * when we have reached none for LOST_MS, and a map from within that time shows all of them down. The master has then
- * had no contact for worker_down_ms, which is longer than a restart takes. */
+/* Call it when no owner of the block responds. Returns true if the read should give up, and false if the owners may be
+ * restarting. We give up when no owner was reachable for LOST_MS, and a map of workers from that time shows all of them
+ * down. The master has then had no contact for worker_down_ms, which is longer than a restart takes. */
 static bool owners_are_down(struct client_fetch *f)
 {
     uint64_t now = clock_ns(), long_ns = LOST_MS * NS_PER_MS;
@@ -119,8 +122,9 @@ static bool another_is_up(const struct client_fetch *f, const struct client_exte
     return false;
 }
 
-/* The replicas of an unsettled block may differ. So the first is marked stale before the next is read, or a reader
- * might see the bytes of both. Returns whether another replica is to be tried. */
+/* Handles a failed read of a block whose replicas may differ (it is *unsettled*). Has the master mark the first replica
+ * as stale before the next is read, so that no reader sees the bytes of both. Returns whether the read should try
+ * again. */
 static bool leaves_first_replica(struct client_fetch *f, int error)
 {
     enum { BUSY_ROUNDS = 4, REFUSED_ROUNDS = 8 };
@@ -154,7 +158,7 @@ static void next_owner(struct client_fetch *f, int error)
     }
     f->at = 0;
     const struct client_extent *e = client_extent_find(f->inode, f->block.index);
-    /* The block may have other replicas now. */
+    /* The layout has a newer epoch, and perhaps other replicas. So restart the read with that layout. */
     if (f->inode->layout.marks && e && e->epoch > f->block.epoch && f->block.epoch)
         return fetch_end(f, -CV_STALE_EPOCH);
     bool leaves = leaves_first_replica(f, error), down = !leaves && f->owner_unreachable && owners_are_down(f);
@@ -164,14 +168,15 @@ static void next_owner(struct client_fetch *f, int error)
         fetch_end(f, down ? -CV_NO_WORKER : error);
         return;
     }
-    f->owner_count = client_block_owners(f->inode, f->block.index, f->owners); /* workers come and go */
+    f->owner_count = client_block_owners(f->inode, f->block.index, f->owners); /* the owners may have changed */
     f->owner_unreachable = false;
     f->block.unsettled = e && e->unsettled;
     uint64_t pause_ms = min((uint64_t)PAUSE_MIN_MS << min(f->rounds++, 6u), (uint64_t)PAUSE_MAX_MS);
     loop_timer_start(f->cv->loop, &f->timer, min(clock_ns() + pause_ms * NS_PER_MS, f->deadline_ns));
 }
 
-/* Returns the local block that the fetch is for, or NULL if it has been freed or has changed since. */
+/* Returns the client's state of the clean block that f fetches. NULL: the block is written, was freed, or its state of
+ * the host copy is for another version. */
 static struct client_block *block_of(const struct client_fetch *f)
 {
     struct client_block *b = client_block_find(f->inode, f->block.index);
@@ -212,8 +217,8 @@ static int take_data(struct client_fetch *f)
     return 0;
 }
 
-/* Returns whether to try another worker after the store has refused this one. Another worker has other credentials and
- * another route. */
+/* Returns whether to try the next worker after this one has failed to fetch from the store. The next worker may have
+ * other credentials and another network path. */
 static bool another_may_fetch(struct client_fetch *f, int error)
 {
     const bool of_worker = error == -CV_UFS_FAILED || error == -EACCES || error == -EPERM || error == -EIO;
@@ -241,7 +246,7 @@ static void on_read(struct client_transfer *t, int result)
         return;
     }
     loop_timer_stop(f->cv->loop, &f->timer);
-    /* Our timer cancelled the call. */
+    /* watch_transfer() has cancelled the call, so treat the worker as unreachable. */
     if (result == -CV_CANCELLED && (f->left_slow || f->inode->layout.replicated || !f->block.epoch))
         result = -CV_UNREACHABLE;
     if (result == 0)
@@ -396,8 +401,8 @@ struct client_chunk *client_chunk_get(struct client_inode *in, uint32_t block, u
     return c;
 }
 
-/* Frees an inode's chunks when the handle closes. The connections are gone by then, so any remaining read-ahead is
- * pausing between two attempts. */
+/* Ends the inode's remaining fetches of chunks when the client's handle closes. The connections are gone by then, so
+ * such a fetch is read-ahead that pauses between two attempts. */
 void client_chunks_forget(struct client_inode *in)
 {
     list_for_each (e, &in->chunks) {

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * One read of a light file, entirely on data loops. It tries one owner. After any error its caller takes the general
- * path.
+ * Performs one read of a light file on the data loops, which spares the control loop. It tries only one owner. After
+ * any error its caller takes the general path.
  *
  *      [block_keep at this host's worker --keeps a copy--> block_read there] --otherwise--> block_read at the owner
  *
- * In a data set that outgrows the host's share for copies, the first step is always in vain. So a fixed fraction of the
- * inodes are probes. While those get no copies, the others skip block_keep. The probes report the skipped bytes, or the
- * set would seem to fit.
+ * In a data set that outgrows the host's share for copies, block_keep is always refused. So a fixed sample of the
+ * inodes (*probes*) always sends it. While the probes get no copies, the other inodes skip it. The next block_keep
+ * reports the skipped bytes, or the worker would believe that the data set fits.
  */
 #include <errno.h>
 #include <string.h>
@@ -18,8 +18,9 @@
 #include "client/read/client_read.h"
 #include "client/rpc/client_read_response.h"
 
-#define PROBE_EVERY  64u /* one inode in this many is a probe */
-#define REFUSALS_MIN 4u  /* after this many refused probes, other inodes skip block_keep; a kept copy subtracts two */
+#define PROBE_EVERY 64u /* one inode in this many always sends block_keep, as a sample */
+/* After this many refusals for sampled inodes, the others skip block_keep; each kept copy cancels two refusals. */
+#define REFUSALS_MIN 4u
 #define REFUSALS_MAX 5u
 #define SKIP_MS      10000 /* block_keep is skipped for this long after the last refusal */
 #define WATCH_NS     (CLIENT_WATCH_MS * NS_PER_MS)
@@ -45,8 +46,8 @@ static bool skips_home(const struct client_light_fetch *f)
     return !is_probe(f) && p->refusals >= REFUSALS_MIN && clock_ns() < p->refused_ns + SKIP_MS * NS_PER_MS;
 }
 
-/* Counts whether a probe inode got a copy. Threads may lose each other's counts, which only shifts when skipping begins
- * or ends. */
+/* Counts whether the worker keeps a host copy of a sampled inode. Threads may overwrite each other's counts. That only
+ * shifts the moment at which other inodes begin or stop to skip block_keep. */
 static void note_probe(const struct client_light_fetch *f, bool keeps)
 {
     struct client_probes *p = probes_of(f);
@@ -73,8 +74,8 @@ static bool is_shunned(const struct client_worker *w)
     return is_sick || w->pace.avoided;
 }
 
-/* Checks the worker of a pending read. A slow response may be a fetch from a store, so time alone is no reason to leave
- * the worker. */
+/* Cancels a pending read if the caller has given up, or if it is late and its worker is silent or known to be slow.
+ * Lateness alone is no reason, because the worker may be fetching from a store. */
 static void on_watch(struct loop_timer *timer)
 {
     struct client_light_fetch *f = container_of(timer, struct client_light_fetch, watch);
@@ -118,7 +119,8 @@ static void on_read(struct rpc_call *rpc, int result, const struct rpc_frame *fr
     leave_home(f);
 }
 
-/* Sends block_read with half of the remaining time, since the general path may need the rest. */
+/* Sends block_read with half of the remaining time, but at least a second. After a failure, the normal read path needs
+ * the rest. */
 static void send_read(struct client_light_fetch *f, uint32_t flags)
 {
     const uint64_t now = clock_ns(), left = f->deadline_ns - min(now, f->deadline_ns);
@@ -150,8 +152,8 @@ static void request_from_home(struct client_light_fetch *f)
     call(f, MSG_block_keep, &m, clock_ns() + CLIENT_COPY_REQUEST_MS * NS_PER_MS);
 }
 
-/* Starts the read on its data loop. The worker counts a second block_keep as a second use. So only one read of an open
- * file sends it, and concurrent reads take what is cached. */
+/* Starts the read on its data loop. Only one read of an open file sends block_keep, because the worker would count a
+ * second one as a second use. Until its response, other reads only accept data that this host's worker already has. */
 static void on_arrived(struct loop_job *job)
 {
     struct client_light_fetch *f = container_of(job, struct client_light_fetch, route.job);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Bounds the pages of workers' files that this process has mapped. A page fault maps neighbours too, but only in its
- * own page table. So we remember the regions of that size that were touched last, and take the pages of the oldest out
- * of the process. The mapping stays valid.
+ * Limits how many pages of workers' files are resident in this process. A page fault also maps neighbouring pages, but
+ * only within one page table, which covers 2 MiB. So we remember the regions of 2 MiB that were touched last, and
+ * release the pages of the oldest with MADV_DONTNEED. The mapping stays valid.
  *
- * A region belongs to one of several sets. Finding it takes no lock, and no system call runs under one.
+ * The table of regions is set-associative. A lookup takes no lock, and no system call runs under a lock.
  */
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -13,7 +13,7 @@
 
 #define REGION_BYTES ((uintptr_t)2 << 20)
 
-static void forget(struct client_pages *p, const struct client_map *m)
+static void forget_regions(struct client_pages *p, const struct client_map *m)
 {
     for (struct client_page_set *s = p->sets; s < p->sets + p->set_count; s++)
         for (struct client_region *r = s->regions; r < s->regions + p->ways; r++) {
@@ -31,7 +31,7 @@ void client_map_unref(struct client_map *m)
     if (!m || atomic_fetch_sub(&m->refs, 1) != 1)
         return;
     if (m->pages)
-        forget(m->pages, m);
+        forget_regions(m->pages, m);
     if (m->start)
         munmap(m->start, m->n);
     client_backing_unref(m->backing);
@@ -47,7 +47,7 @@ static struct client_map *try_ref(struct client_map *m)
     return NULL;
 }
 
-static void drop(const struct client_map *m, uintptr_t number)
+static void release_region(const struct client_map *m, uintptr_t number)
 {
     uint8_t *start = m->start;
     uintptr_t first = (uintptr_t)start, from = max(number * REGION_BYTES, first),
@@ -55,7 +55,7 @@ static void drop(const struct client_map *m, uintptr_t number)
     (void)madvise(start + (from - first), to - from, MADV_DONTNEED);
 }
 
-static void note(struct client_pages *p, struct client_map *m, uintptr_t number)
+static void note_region(struct client_pages *p, struct client_map *m, uintptr_t number)
 {
     struct client_page_set *s = &p->sets[hash_u64(number) % p->set_count];
     struct client_region *place = NULL;
@@ -72,7 +72,7 @@ static void note(struct client_pages *p, struct client_map *m, uintptr_t number)
     place->map = m;
     pthread_mutex_unlock(&s->lock);
     if (old)
-        drop(old, old_number);
+        release_region(old, old_number);
     client_map_unref(old);
 }
 
@@ -95,5 +95,5 @@ void client_pages_note(struct client_pages *p, struct client_map *m, const void 
 {
     for (uintptr_t number = (uintptr_t)from / REGION_BYTES; number <= ((uintptr_t)from + n - 1) / REGION_BYTES;
          number++)
-        note(p, m, number);
+        note_region(p, m, number);
 }

@@ -9,8 +9,8 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
     struct client_seg miss = {.kind = SEG_MISS, .n = n, .block = b->index, .offset = offset};
     uint32_t chunk = offset / CLIENT_FILL_BYTES, end = chunk;
     const struct client_extent *written = client_extent_find(in, b->index);
-    /* Bytes that others added since our block_open may have been lost in a power cut before it. Only the worker can
-     * distinguish that from a hole. */
+    /* Of a block that another client writes, read only the length that was valid at our block_open. A power cut may
+     * have destroyed later bytes, and only the worker can tell that from a hole. */
     uint32_t length = written && !written->ours ? min(b->length, b->valid) : b->length;
     if (chunk >= 64 || offset >= length || !client_trust_holds(b))
         return miss;
@@ -20,7 +20,7 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
         return miss;
     n = min(n, min(end * CLIENT_FILL_BYTES, length) - offset);
     uint64_t at = b->fd_offset + offset, file_end = atomic_load(&b->file_end);
-    if (at + n > file_end) { /* the file has grown, or ends here */
+    if (at + n > file_end) { /* the known size may be outdated, so check whether the file has grown */
         struct stat st;
         if (fstat(b->map->backing->fd, &st) == 0)
             file_end = (uint64_t)st.st_size;
@@ -61,7 +61,7 @@ struct client_seg client_plan(const struct client_inode *in, uint64_t offset, ui
         struct client_seg s = plan_file(in, b, at, n);
         if (s.kind != SEG_MISS)
             return s;
-        miss = s; /* the worker's file lacks the range for lack of space, but it may have come by message */
+        miss = s; /* the memory cache may still have the range, from a read by message */
     }
     struct client_chunk *c = client_chunk_find(in, block, at);
     if (c && c->ready) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The READ operation. It locates each range, fetches what is missing and tries again, until it has all bytes.
- * Read-ahead: client_ahead.c. */
+/* Implements the client's READ operation. It locates each range, fetches what is missing and tries again, until it has
+ * all bytes. client_ahead.c does the read-ahead. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -93,13 +93,14 @@ static void fetch_part(struct part *p, uint32_t offset)
     client_fetch_start(&p->fetch, p->io->inode, p->block);
 }
 
-/* Reads a part again by message, after the block's generation changed during its read. Most changes are harmless, so
- * only this part is repeated. */
+/* Reads the rest of a part by message, because the worker revoked its verification of the block while we read the
+ * descriptor. Most revocations are harmless, so only this part is repeated. */
 static void fetch_rest(struct part *p)
 {
     struct client_io *io = p->io;
     const uint64_t position = io->request->offset + (uint64_t)(p->p - (uint8_t *)io->request->buffer);
-    const bool is_truncated = position + p->n > io->inode->layout.size; /* a fetch would fill up with zeros */
+    /* If the file has shrunk, a fetch would return zeros beyond its end. */
+    const bool is_truncated = position + p->n > io->inode->layout.size;
     if (!io->error && !io->expired && !is_truncated && client_layout_ready(io->inode, p->block))
         return fetch_part(p, (uint32_t)(p->at - p->map->fd_offset));
     client_delivery_collect(io);
@@ -127,7 +128,8 @@ static void part_was_read(struct client_task *t)
         part_ended(p, 0);
 }
 
-/* Runs on the loop that has read the part. */
+/* Checks that the read of the descriptor has not met a hole in a clean block, which means lost data. Runs on the loop
+ * that has read the part. */
 static void on_part_read(struct io_op *op, int result)
 {
     struct part *p = container_of(op, struct part, op);
@@ -209,7 +211,8 @@ static bool is_read_once(const struct curvine_file *f)
     return f->inode->layout.size <= SMALL_BYTES && f->small_reads < SMALL_READS;
 }
 
-/* Returns the chunk for all of a small file, on its first read. Otherwise NULL. */
+/* At the first read of a small file, returns the chunk of the memory cache that covers the whole file, and starts its
+ * fetch. Otherwise returns NULL. */
 static struct client_chunk *whole_small_file(struct client_io *io, bool is_local)
 {
     const bool is_small = io->inode->layout.size <= (is_local ? SMALL_BYTES : CLIENT_CHUNK_BYTES);
@@ -246,8 +249,8 @@ static bool read_miss(struct client_io *io, struct client_seg *s)
     }
     bool locally = w && io->attempts++ < bound(client_read_turns);
     uint64_t chunk_end = (io->position + s->n + CLIENT_FILL_BYTES - 1) / CLIENT_FILL_BYTES * CLIENT_FILL_BYTES;
-    /* Fetch the chunk in one range with the read-ahead. From inside a chunk, a range of one chunk's size would touch
-     * two, and the reader would wait for both on one connection. */
+    /* Start the read-ahead at the beginning of the missing chunk, so that one range request fetches both. From inside a
+     * chunk, a range of one chunk's size would touch two, and the reader would wait for both on one connection. */
     if (locally && f->window && io->position + f->window > chunk_end)
         client_ahead_run(f, io->position / CLIENT_FILL_BYTES * CLIENT_FILL_BYTES);
     /* Get the block only now, because read-ahead frees blocks that nobody waits for. */
@@ -279,10 +282,12 @@ static void read_end(struct client_io *io)
 {
     struct curvine_request *q = io->request;
     bool moved = io->error == -CV_STALE_EPOCH || io->error == -ENODATA; /* the layout is older than the block */
-    /* The block may have been uploaded and evicted, or shortened by a truncation of ours that is still in flight. */
+    /* Retry once with a new layout before reporting damage. The block may only have been uploaded and evicted, or
+     * shortened by a truncation of ours that is still in flight. */
     const bool doubts = io->error == -CV_DATA_DAMAGED && !io->doubted;
     io->doubted |= doubts;
-    /* Writers that pass the write lease around change the epoch all the time. */
+    /* Writers that pass the write lease around change the epoch all the time. So shortly after a notice of a change,
+     * restarts do not count against LAYOUTS_MAX. */
     bool busy = io->error == -CV_STALE_EPOCH && clock_ns() - io->inode->layout.noticed_ns < NS_PER_S;
     if ((doubts || (moved && (busy || io->attempts++ < LAYOUTS_MAX))) && !io->expired) {
         io->error = 0;
@@ -301,7 +306,8 @@ static void read_advance(struct client_io *io)
     struct curvine_request *q = io->request;
     if (io->expired && !io->error)
         io->error = -CV_DEADLINE;
-    if (io->rewound && io->outstanding) /* no two parts may fill the same bytes */
+    /* After the position has moved back, wait for the running parts, so that no two fill the same bytes. */
+    if (io->rewound && io->outstanding)
         return;
     io->rewound = false;
     while (!io->error && (!io->started || io->position < io->end)) {
@@ -328,7 +334,8 @@ static void read_advance(struct client_io *io)
             break;
         }
         struct client_seg s = client_plan(in, io->position, io->end - io->position);
-        /* A written block may end in a hole. Only the worker can distinguish that from a loss. */
+        /* A clean block whose file ends early is damaged. A written block may just end in a hole, so the worker decides
+         * that case, in a read by message. */
         if (s.kind == SEG_TRUNCATED && !client_extent_find(in, s.block)) {
             client_block_distrust(in, s.block);
             continue;
@@ -368,5 +375,5 @@ void client_read(struct client_io *io)
     io->position = q->offset;
     atomic_store_explicit(&io->inode->layout.used, true, memory_order_relaxed);
     read_advance(io);
-    /* read_advance() may have freed io. */
+    /* read_advance() may have freed io, so do not use it here. */
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The read path. Each file calls only those below it.
+ * Declares the client's read path, which gets a file's content from workers: by descriptor from a worker of this host,
+ * or by message. Each file calls only those below it.
  *
  *      client_light_fetch.c  a read of a light file            client_routes.c    the links for such reads
  *      client_read.c      READ                                 client_whole.c     a file for the kernel's passthrough
@@ -24,23 +25,26 @@ struct client_map {
     uint64_t fd_offset;
     void *start;
     size_t n;
-    struct client_pages *_Atomic pages; /* the table that may list its regions; NULL: none does */
+    struct client_pages *_Atomic pages; /* tracks which pages of the mapping were touched; NULL: none were noted */
 };
 
 struct client_block *client_block_find(const struct client_inode *in, uint32_t index);
-/* Finds or makes the block; NULL: no memory. A call may free blocks that nobody waits for, so keep none across it. */
+/* Finds or creates the block; NULL: no memory. A call may free other blocks that nobody waits for, so keep no pointer
+ * to a block across it. */
 struct client_block *client_block_get(struct client_inode *in, uint32_t index);
-/* The worker on this host from which to read the block, or NULL. */
+/* Returns the worker on this host whose descriptor should serve the block. NULL: read it by message. */
 struct client_worker *client_block_local(struct client_inode *in, uint32_t index);
-/* The worker on this host whose verdict on a copy of b is at least `least`, or NULL. b may be NULL. */
+/* Returns the worker on this host that may keep a host copy of b (client_copy.c), if its response to block_keep was at
+ * least `least`. Otherwise, or if b is NULL, returns NULL. */
 struct client_worker *client_block_home(const struct client_block *b, enum block_keep least);
-/* Makes the chunks readable, and lets io wait for that. */
+/* Has the local worker w make these chunks of b readable by descriptor. io waits, and continues with resume() when the
+ * attempt has ended. */
 void client_block_need(struct client_block *b, struct client_worker *w, uint64_t chunks, struct client_io *io,
                        void (*resume)(struct client_io *));
 /* Sends block_open for b to c->worker; c->rpc.done follows. Errors: -CV_NO_WORKER it cannot be reached now; -ENOMEM. */
 int client_block_open(struct client_block *b, struct client_local_call *c, uint64_t deadline_ns);
-/* Applies the response of block_open. Returns its result, or why it is unusable. Unless `wanted`, b is unchanged and
- * the file is closed again. */
+/* Applies the response of block_open to b. Returns 0, the call's error, or why the response is unusable. If `wanted` is
+ * false, b stays unchanged and the received descriptor is released. */
 int client_block_opened(struct client_block *b, struct client_local_call *c, int result, const struct rpc_frame *f,
                         bool wanted);
 /* Call when the block's file lacks data, because of a bad sector or a truncation. For a while the block is read by
@@ -50,8 +54,8 @@ void client_block_distrust(struct client_inode *in, uint32_t index);
 void client_blocks_free(struct client_inode *in);
 /* Closes unused descriptors and reports them to their workers. Returns whether some are open or unreported. */
 bool client_backings_sweep(struct curvine *cv);
-/* May another file be opened within DESCRIPTORS_PASSED_FILES? If need be, the oldest blocks close their files, and
- * reopen them when they are read. */
+/* Returns whether one more descriptor from a worker fits into the limit DESCRIPTORS_PASSED_FILES. If necessary, the
+ * oldest blocks first close their files. They reopen them at their next read. */
 bool client_backings_make_space(struct curvine *cv);
 void client_blocks_let_go(struct curvine *cv); /* unmaps all blocks; the next read opens them again */
 void client_blocks_let_go_of(struct client_inode *in);
@@ -60,19 +64,20 @@ void client_blocks_let_go_of(struct client_inode *in);
 
 enum client_seg_kind { SEG_ZEROS, SEG_BYTES, SEG_FILE, SEG_TRUNCATED, SEG_MISS };
 
-/* A range of content and where it is: zeros, memory, a local file (TRUNCATED: which has lost it), or nowhere yet. */
+/* A range of content and where it is: zeros, memory (BYTES), a local worker's file (FILE), or not here yet (MISS).
+ * TRUNCATED: the worker's file should have the range, but ends before it. */
 struct client_seg {
     enum client_seg_kind kind;
     uint32_t n;
-    uint32_t block, offset; /* FILE, TRUNCATED, MISS: where the n bytes of content begin */
+    uint32_t block, offset; /* for FILE, TRUNCATED and MISS: the block, and the range's offset in it */
     struct client_bytes *bytes;
     struct client_map *map;
     struct client_block *local; /* FILE: the local block that has the bytes */
     uint64_t at;                /* the offset in `bytes`, or in the file */
 };
 
-/* Locates the start of [offset, offset + length), which is below the size. The result has at least one byte, and at
- * most CLIENT_IO_MAX of zeros. Under the lock, or on the loop. */
+/* Returns where the first bytes of [offset, offset + length) are. offset must be below the file's size. The result has
+ * at least one byte, and at most CLIENT_IO_MAX of zeros. Call it under the inode's lock, or on the loop. */
 struct client_seg client_plan(const struct client_inode *in, uint64_t offset, uint64_t length);
 
 /* ---- client_pages.c ---- */
@@ -87,12 +92,13 @@ void client_map_unref(struct client_map *m);
 
 #define CLIENT_COPY_REQUEST_MS 500
 
-/* Returns the verdict in the response of a block_keep. Any thread. */
+/* Returns whether the worker keeps a host copy, from its response to block_keep. An error counts as KEEP_NOT. Any
+ * thread. */
 enum block_keep client_copy_verdict(struct client_worker *w, int result, const struct rpc_frame *f);
 struct client_worker *client_copy_worker(struct curvine *cv); /* the worker that keeps host copies; NULL: none */
-/* Queries whether this host's worker keeps a copy of the block. Call before the block is read from another host, from
- * offset on. Returns the block while the query is in flight: then wait on its list. May free blocks like
- * client_block_get(). */
+/* Asks this host's worker whether it keeps a host copy of the block. Call it before reading the block from another
+ * host, from `offset` on. Returns the block while the request is in flight, so that the caller can wait on
+ * block->waiting. Otherwise returns NULL. May free blocks, like client_block_get(). */
 struct client_block *client_copy_request(struct client_inode *in, uint32_t index, uint32_t offset);
 
 /* ---- client_fetch.c ---- */
@@ -100,7 +106,7 @@ struct client_block *client_copy_request(struct client_inode *in, uint32_t index
 struct client_fetch {
     struct client_transfer transfer;
     struct loop_timer timer;
-    struct list link; /* client_io.subs */
+    struct list link; /* the entry in the operation's list of fetches, client_io.subs */
     struct curvine *cv;
     struct client_inode *inode; /* the caller holds the reference */
     uint64_t sent_ns;
@@ -110,21 +116,24 @@ struct client_fetch {
     struct client_worker *home; /* this host's worker, which is tried for a copy before the owners; may be NULL */
     unsigned owner_count, at, rounds;
     uint32_t offset, n, flags;
-    uint32_t got, step; /* bytes received of n; bytes per call, 0: all */
+    uint32_t got, step; /* got: bytes received so far; step: the most bytes per call, 0: no limit */
     uint8_t *buffer;
     uint64_t deadline_ns;
     bool requested_again, cancelled, was_crowded;
-    bool left_slow, retried; /* this attempt is cancelled as too slow; it counts against the retry budget */
-    bool owner_unreachable;  /* an owner that may have the block was unreachable, so another round follows */
+    /* left_slow: this attempt was cancelled as too slow; retried: it counts against the retry budget. */
+    bool left_slow, retried;
+    bool owner_unreachable; /* an owner that may have the block was unreachable, so another round follows */
     int error;
-    uint64_t (*advanced)(struct client_fetch *f);     /* extends the waiters' deadlines, like client_io_extend() */
+    /* Called when the fetch makes progress. Extends the waiting reads' deadlines, and returns the new deadline. */
+    uint64_t (*advanced)(struct client_fetch *f);
     void (*done)(struct client_fetch *f, int result); /* result 0: the buffer is filled. The function may free f */
     void *user;
 };
 
 void client_fetch_start(struct client_fetch *f, struct client_inode *in, uint32_t block);
 void client_fetch_cancel(struct client_fetch *f);
-/* Finds the chunk, or begins to fetch it. window: the reader's read-ahead window. NULL: no memory. */
+/* Returns the chunk of the memory cache that covers this offset, and starts to fetch it if it is new. window: the size
+ * of the reader's read-ahead window. NULL: no memory. */
 struct client_chunk *client_chunk_get(struct client_inode *in, uint32_t block, uint32_t offset, uint64_t window,
                                       uint64_t deadline_ns);
 void client_chunks_forget(struct client_inode *in); /* call when the handle is closed */
@@ -137,15 +146,16 @@ struct client_route {
     struct client_link *link; /* valid in the job, and until the calls that it starts have ended */
     struct client_worker *worker;
     bool is_local;
-    bool has_home; /* the owner is on another host, and this one has a worker for copies */
+    bool has_home; /* the block's owner is on another host, and this host has a worker that keeps host copies */
     bool is_home;  /* the route leads to this host's worker for copies */
 };
 
 void client_routes_init(struct client_routes *s);
 void client_routes_fini(struct client_routes *s);
-void client_routes_publish(struct curvine *cv); /* does nothing if the routes are fresh, or the workers unknown */
-/* Any thread. Finds the route to an object's first block, and posts the job. Errors: -EAGAIN the routes have expired;
- * -CV_NO_WORKER. */
+/* Refreshes the table of links for client_routes_send(), unless it is still valid or the workers are unknown. */
+void client_routes_publish(struct curvine *cv);
+/* Chooses a worker and a link for the inode's first block, and posts route->job to the link's loop. tries_home: prefer
+ * this host's worker for host copies. Any thread. Errors: -EAGAIN call client_routes_publish() first; -CV_NO_WORKER. */
 int client_routes_send(struct curvine *cv, uint64_t inode, bool tries_home, struct client_route *route);
 
 /* ---- client_light_fetch.c ---- */
@@ -155,7 +165,7 @@ struct client_light_fetch {
     struct msg_block_read read;
     uint8_t *buffer; /* the caller lends the buffer until done() */
     uint64_t deadline_ns;
-    _Atomic enum client_light_copy *copy; /* points at client_light.copy */
+    _Atomic enum client_light_copy *copy; /* the open file's state of its host copy (client_light.copy) */
     /* Runs on a data loop or the control loop, never inside the starting call. 0: the buffer is filled and checked. */
     void (*done)(struct client_light_fetch *f, int result);
     _Atomic bool cancelled; /* any thread sets it; done() follows within CLIENT_WATCH_MS */
@@ -180,9 +190,11 @@ void client_read(struct client_io *io);
 /* Notes a read of [offset, end). Any thread. True: there is something to read ahead, so call client_ahead_post(). */
 bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end);
 void client_ahead_post(struct curvine_file *f);
-/* On the loop: a read has to wait. Returns whether it is the start of a longer one, whose other chunks were requested. */
+/* Call it on the loop when a read has to wait for data. Returns whether the read is probably the first part of a longer
+ * one that the kernel has split. The chunks of the other parts are then requested too. */
 bool client_ahead_miss(struct curvine_file *f);
-/* Returns how far this reader may read ahead into the chunk cache, and counts it among the cache's readers. */
+/* Returns how many bytes this reader may read ahead into the memory cache, and counts it among the readers that share
+ * that cache. */
 uint64_t client_ahead_share(struct curvine_file *f);
 void client_ahead_leave(struct curvine_file *f);
 void client_ahead_job(struct loop_job *job);
@@ -192,20 +204,26 @@ void client_ahead_run(struct curvine_file *f, uint64_t from);
 
 /* ---- client_trust.c ---- */
 
-/* Call these under the lock, or on the loop. client_trust_holds(): the worker has not revoked its verification of b.
- * client_trust_stayed(): the bytes of this SEG_FILE have not left the page cache since. */
+/* Returns whether the local worker still vouches for the checksums of b, as it did when b was opened. Call it under the
+ * inode's lock, or on the loop. */
 static inline bool client_trust_holds(const struct client_block *b)
 {
     return !b->trust.word || *b->trust.word == b->trust.generation;
 }
 
+/* Returns whether the range s of a worker's file (a SEG_FILE) is still in the page cache, where the worker has verified
+ * its checksums. Call it under the inode's lock, or on the loop. */
 bool client_trust_stayed(const struct client_seg *s, uint64_t now_ns);
-/* The bytes have left the page cache: the worker has to verify them again. */
+/* Marks the chunks of s as unreadable after their pages have left the page cache. The next block_open has the worker
+ * verify their checksums again. */
 void client_trust_lose(const struct client_seg *s);
-/* Must this SEG_FILE be copied by its descriptor? Only such a read finds a hole on tmpfs, and leaves it a hole. Under the lock. */
+/* Returns whether this range of a worker's file must be copied with a read of the descriptor, and not through the
+ * mapping. On tmpfs, touching a mapped hole would fill it with zeros and hide the loss. Call it under the inode's
+ * lock. */
 bool client_trust_needs_copy(const struct client_seg *s);
 void client_trust_request(struct client_block *b, const struct client_worker *w, struct msg_block_open *m);
-/* Maps the worker's table of generations, which came with a block_open. fd: the table's, or -1. Errors: -ENOMEM. */
+/* Maps the worker's shared table of block generations, in which it revokes verifications (client_trust.c). fd: the
+ * table's descriptor from block_open, or -1. Errors: -ENOMEM. */
 int client_trust_meet(struct client_worker *w, int fd, const struct client_map *map, const struct stat *file);
 void client_trust_take(struct client_block *b, const struct client_worker *w,
                        const struct msg_block_open_response *a); /* call under the lock */
@@ -214,7 +232,8 @@ void client_trust_take(struct client_block *b, const struct client_worker *w,
 
 void client_whole(struct client_io *io);
 bool client_never_changes(const struct client_inode *in);
-/* Takes the response of a block_open_whole. *ret has a reference. Errors: -ENODATA the worker's file is not whole. */
+/* Handles the response of block_open_whole, and gives the worker's file in *ret, with a reference. Errors: -ENODATA
+ * that file lacks some of the requested content. */
 int client_whole_on_response(struct client_worker *w, struct client_opening *o, int result, const struct rpc_frame *f,
                              struct client_backing **ret);
 
@@ -226,18 +245,21 @@ struct client_direct {
     struct curvine_extent extents[];
 };
 
-/* Flags of a CURVINE_ADVISE: make the extent of the block whose index is `offset`, in inode->direct. */
+/* An internal flag of CURVINE_ADVISE: get the descriptor for the block whose index is in `offset`, and store it as an
+ * extent in inode->direct. */
 #define CLIENT_ADVISE_DIRECT 0x1304u
 void client_direct(struct client_io *io);
 void client_direct_free(struct client_direct *d); /* NULL is fine */
 
 /* ---- client_delivery.c ---- */
 
-/* The bytes of this SEG_BYTES belong at `to` in the buffer. They are copied now, or noted in io->delivery, which starts
- * when it is full. */
+/* Copies the cached bytes of s (a SEG_BYTES) to `to` in the read's buffer. A large read only queues the copy in
+ * io->delivery. When that queue is full, this calls client_delivery_start(). */
 void client_delivery_add(struct client_io *io, uint8_t *to, const struct client_seg *s,
                          void (*then)(struct client_io *io));
-/* Makes the noted copies. If another thread makes them, that counts in io->outstanding, and then() follows. */
+/* Makes the copies that client_delivery_add() has queued. If a data loop makes them, they count in io->outstanding, and
+ * then() runs afterwards. */
 void client_delivery_start(struct client_io *io, void (*then)(struct client_io *io));
 void client_delivery_drop(struct client_io *io);
-void client_delivery_collect(struct client_io *io); /* any thread: makes the copies on this thread */
+/* Makes the queued copies on the calling thread, which may be any. */
+void client_delivery_collect(struct client_io *io);

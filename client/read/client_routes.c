@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The links to workers that any thread may use for light files. The control loop publishes them for ROUTES_MS, and only
- * when a read needs them. So it does nothing while nobody reads, and little when many do.
+ * Keeps a table of connections to workers (*routes*), through which any thread can send the read of a light file. The
+ * control loop publishes the table for ROUTES_MS, and only when a read needs it. So it does nothing while nobody reads,
+ * and little when many do.
  *
  * A sender holds the lock until it has posted its job. Whoever closes a link first withdraws the routes, so the job
  * comes before the close.
@@ -82,7 +83,8 @@ static void replace(struct client_routes *s, const struct client_routes *with)
     free(old_links);
 }
 
-/* With many workers, each gets only one link, because every connection costs its worker authorization requests. */
+/* With many workers, each gets only one link, because a worker has to send authorization requests for every
+ * connection. */
 void client_routes_publish(struct curvine *cv)
 {
     struct client_content *c = cv->content;

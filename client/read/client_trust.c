@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * We read the files of a worker on this host without checksums, so we read only what that worker has verified. That
- * trust ends in two ways:
+ * Tracks which chunks of a local worker's files the client may read by descriptor. We read the files of a worker on
+ * this host without checksums, so we read only what that worker has verified. That trust ends in two ways:
  *
  *   - The worker finds damage, or sees pages leave the page cache. It changes the block's word in a table that we have
  *     mapped.
@@ -23,7 +23,7 @@
 
 /* ---- reading: any thread ---- */
 
-/* Is the block's range [from, to) in the page cache, as far as the file has it? */
+/* Returns whether the block's range [from, to) is in the page cache. Bytes beyond the file's end are ignored. */
 static bool is_in_page_cache(const struct client_block *b, uint32_t from, uint32_t to)
 {
     uint64_t at = b->fd_offset + from, end = min(b->fd_offset + min(to, b->trust.end), (uint64_t)b->file_end);
@@ -82,8 +82,8 @@ void client_trust_lose(const struct client_seg *s)
     pthread_rwlock_unlock(&b->inode->lock);
 }
 
-/* Adds the chunks that left the page cache to a block_open. If the call is lost, the next read finds the missing pages
- * again. */
+/* Sets the flags of a block_open, and adds the chunks that have left the page cache, so that the worker verifies them
+ * again. If the call is lost, the next read notices the missing pages again. */
 void client_trust_request(struct client_block *b, const struct client_worker *w, struct msg_block_open *m)
 {
     m->flags |= (w->shows_pages ? BLOCK_WATCHES : 0) | (w->has_generations ? 0 : BLOCK_GENERATIONS_WANTED);

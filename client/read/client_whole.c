@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* CLIENT_ADVISE_WHOLE: gets the local worker's file with all of a read-only file, for the kernel's passthrough. */
+/* Implements CLIENT_ADVISE_WHOLE. It gets the descriptor of a local worker's cache file that contains all of a
+ * read-only file, so that the kernel can read it directly (FUSE passthrough). */
 #include <errno.h>
 #include <stdlib.h>
 
