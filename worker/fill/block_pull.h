@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads chunks of a clean block from another worker, several at a time. Store loops receive and check them. Owner: the background loop. */
+/* Reads chunks of a clean block from another worker, several at a time. The loops that download from stores receive
+ * and check them. Call the functions on the background loop. */
 #pragma once
 
 #include "ufs/ufs_piece.h"
 #include "worker/fill/block_sources.h"
 
-#define PULL_CALLS 8 /* chunks that are requested, or wait for the disk */
+#define PULL_CALLS 8 /* the most chunks that are requested or wait for the disk at one time */
 
 struct block_pull {
     struct loop *loop;
@@ -15,9 +16,10 @@ struct block_pull {
     uint64_t left;        /* chunks that are not requested yet */
     uint32_t bytes;       /* the block's length */
     uint32_t flags;       /* extra flags for block_read */
-    uint64_t deadline_ns; /* the deadline moves while the source's own fetch advances */
+    uint64_t deadline_ns; /* it is extended when a source that may fetch reports progress */
     uint64_t progress_ns; /* output: when the source's fetch last advanced, or a chunk came; 0: never */
-    /* Takes over the piece, which is the chunk at piece->at. missed: bytes that an under file system gave for it. */
+    /* Called for each received chunk, whose offset is piece->at. The callback owns the buffer `piece`. missed: the
+     * bytes that the source had to fetch from the under file system for it. */
     void (*arrived)(struct block_pull *p, struct ufs_piece *piece, uint64_t missed);
     void (*ended)(struct block_pull *p, int result); /* result is the first error; the callback may free p */
 

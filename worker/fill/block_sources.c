@@ -12,7 +12,7 @@
 #include "base/error.h"
 
 #define HOLDER_MS 1000
-#define OWNER_MS  3000 /* giving up on the owner costs a second fetch */
+#define OWNER_MS  3000 /* longer than HOLDER_MS, because giving up on the owner costs a second fetch from the store */
 
 static void query_sources(struct block_sources *s);
 static void search_next_workers(struct block_sources *s);
@@ -131,7 +131,8 @@ void block_sources_find_twins(struct block_sources *s, const struct rec_twin *tw
     end_when_all_responded(s);
 }
 
-/* Workers that have nothing new leave the list, and the next ones of the map take their places. */
+/* Continue the search of all workers. Drop the listed workers that add no chunk, and query the next workers of the map
+ * in their places. */
 static void search_next_workers(struct block_sources *s)
 {
     const struct msg_block_verify m = {.block = *s->block, .count = s->block->block_bytes / BLOCK_CHUNK_BYTES};
@@ -199,8 +200,8 @@ static void on_owner_response(struct peer_call *call, int result, const struct r
     notify_when_found(s);
 }
 
-/* Query the block's owner. The next worker in the hash order replaces an owner that has failed, as it does for
- * clients. */
+/* Ask the block's owner from which worker to copy it. If the owner has failed, ask the next worker in the hash order,
+ * as clients do. */
 static void query_owner(struct block_sources *s)
 {
     const struct msg_block_feed m = {*s->block, s->core->worker};

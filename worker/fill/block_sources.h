@@ -24,7 +24,7 @@ enum source_kind { SOURCE_STORE, SOURCE_HOLDER, SOURCE_PARENT, SOURCE_OWNER };
 struct block_source {
     enum source_kind kind;
     uint64_t worker, chunks;
-    struct rec_twin twin; /* inode 0: the source has the block itself, not a twin */
+    struct rec_twin twin; /* the identical file (meta_twins.h) that the source has; inode 0: it has the block itself */
 };
 
 static inline bool block_source_equal(struct block_source a, struct block_source b)
@@ -32,7 +32,7 @@ static inline bool block_source_equal(struct block_source a, struct block_source
     return a.worker == b.worker && a.twin.inode == b.twin.inode;
 }
 
-/* Returns the block to request from the source: b, or b's twin. */
+/* Returns the block to request from the source: b, or the same block of an identical file (a twin, meta_twins.h). */
 struct rec_block block_source_block(const struct block_source *source, const struct rec_block *b);
 
 /* The search for the workers that can supply one block. Before its first use, set the first fields and zero the
@@ -41,15 +41,15 @@ struct block_sources {
     const struct worker_core *core;
     const struct rec_block *block;
     bool host_copy;
-    void (*found)(struct block_sources *s); /* may free s */
+    void (*found)(struct block_sources *s); /* called when the search has ended; may free s */
 
     enum { SOURCES_UNKNOWN, SOURCES_FINDING, SOURCES_FOUND } state;
 
-    /* State of the search of all workers; the caller sets SEARCH_WANTED. */
+    /* The last resort, a search of all workers. The caller requests it by setting SEARCH_WANTED. */
     enum { SEARCH_NONE, SEARCH_WANTED, SEARCH_RUNS, SEARCH_DONE } search;
-    bool is_unsure;    /* a worker did not respond to the search */
+    bool is_unsure;    /* the search of all workers has missed one that did not respond */
     bool has_skipped;  /* slow workers were not queried */
-    bool store_failed; /* set by the caller: the skipped workers must be queried */
+    bool store_failed; /* the caller sets it when the store has failed, so that the slow workers are queried too */
 
     /* The following fields are private to the implementation. */
     struct block_source list[SOURCES_MAX]; /* the best source comes first */
@@ -63,21 +63,24 @@ struct block_sources {
     struct peers_wait map_wait;
 };
 
-/* Find the sources, in state SOURCES_UNKNOWN. If the state is not SOURCES_FOUND on return, found() runs later. */
+/* Start to find the sources. The state must be SOURCES_UNKNOWN. If it is not SOURCES_FOUND on return, found() runs
+ * later. */
 void block_sources_find(struct block_sources *s);
-/* In state SOURCES_FOUND, extend block_sources_find() to the holders of these twins (meta_twins.h), unless they were
- * queried before. */
+/* Also look for workers that have cached one of these identical files (meta_twins.h), unless that was done before. The
+ * state must be SOURCES_FOUND. Completes like block_sources_find(). */
 void block_sources_find_twins(struct block_sources *s, const struct rec_twin *twins, uint32_t count);
 
-/* In state SOURCES_FOUND, query more workers as block_sources_find() does, if a search is wanted or skipped workers are
- * needed. */
+/* Query more workers: all if the caller has set SEARCH_WANTED, or the skipped slow ones if it has set store_failed. The
+ * state must be SOURCES_FOUND. Completes like block_sources_find(). */
 void block_sources_search(struct block_sources *s);
 
 struct block_source block_sources_of(const struct block_sources *s, uint32_t chunk);
 uint64_t block_sources_chunks(const struct block_sources *s); /* returns the chunks that some worker can send */
 
-/* Does the block come through a parent or an owner, which may wait for yet another worker? */
+/* Returns whether the block comes from its owner or from a parent in its distribution tree. Such a source may itself
+ * wait for another worker. */
 bool block_sources_may_wait(const struct block_sources *s);
 
-/* Drop a source that has failed. If it was the block's owner, the state is SOURCES_UNKNOWN again. */
+/* Stop using a source that has failed. If it was the block's owner, the state becomes SOURCES_UNKNOWN, so the caller
+ * must find the sources again. */
 void block_sources_drop(struct block_sources *s, const struct block_source *source);

@@ -9,8 +9,8 @@
 #include "base/host.h"
 #include "ufs/ufs_line.h"
 
-#define PACE_MS     20 /* under fill_rate: how often waiting ranges are checked */
-#define SHARE_FIRST 2u /* the fetches that may start for a store that is not open yet */
+#define PACE_MS     20 /* under the option fill_rate: the interval at which waiting fetches are checked */
+#define SHARE_FIRST 2u /* the most fetches without a waiting reader that may start before their store is open */
 
 static void source_init(struct fetch_source *s, uint32_t attachment)
 {
@@ -85,8 +85,9 @@ static uint32_t slots_of(const struct fetch_queue *q)
     return min(wanted, descriptors_share(DESCRIPTORS_CACHE_FILES));
 }
 
-/* Returns whether the store may get another fetch that is not urgent. The share is larger than the number of
- * connections. So a free connection finds a request ready, and the ufs_line notices that more would be used. */
+/* Returns whether another fetch that is not urgent may start for this store. The limit is 1.5 times the store's
+ * connections. So a free connection finds a request ready, and the connection pool (ufs_line) notices the demand for
+ * more. */
 static bool is_within_share(const struct fetch_queue *q, const struct fetch_source *s)
 {
     const struct ufs *u = worker_attachments_peek(q->attachments, s->attachment);
@@ -100,8 +101,8 @@ bool fetch_queue_has_capacity(struct fetch_queue *q, uint32_t attachment)
     return q->active + 2 <= slots_of(q) && (!s || list_empty(&s->waiting[UFS_AHEAD]));
 }
 
-/* Returns the space that further loads may take. The cache would refuse more (block_space.c). A reader is then served
- * without the cache, but a load has to wait. */
+/* Returns how many more bytes the fetches of cv load may have in flight. The cache refuses fills beyond half of its
+ * capacity (block_space.c). A reader is then served without the cache, but a load has to wait. */
 static uint64_t space_for_loads(const struct fetch_queue *q)
 {
     struct block_store_status status;
@@ -136,8 +137,7 @@ static struct fetch *next_of_stores(struct fetch_queue *q, unsigned priority)
     return f;
 }
 
-/* Returns whether the bandwidth limit allows a fetch now. If the rate allows no fetch now, the timer checks again
- * later. */
+/* Returns whether the bandwidth limit allows a fetch now. If not, starts a timer that checks again. */
 static bool rate_allows(struct fetch_queue *q)
 {
     uint64_t now = loop_now(q->loop);
@@ -148,8 +148,8 @@ static bool rate_allows(struct fetch_queue *q)
     return false;
 }
 
-/* Returns the next fetch to start. The last eighth of the slots is for waiting readers. Now and then the order is
- * reversed, so no load starves. */
+/* Returns the next fetch to start, or NULL. The last eighth of the slots is used only while a reader waits. Now and
+ * then the lowest priority goes first, so that no load starves. */
 static struct fetch *next_fetch(struct fetch_queue *q)
 {
     const uint32_t slots = q->stopping ? UINT32_MAX : slots_of(q);
@@ -164,7 +164,8 @@ static struct fetch *next_fetch(struct fetch_queue *q)
     return f && rate_allows(q) ? f : NULL;
 }
 
-/* The fetch's store moves to the end of the list, so that stores are served round-robin. */
+/* Count a starting fetch against the limits. Its store moves to the end of the list, so that stores are served
+ * round-robin. */
 static void take_slot(struct fetch_queue *q, struct fetch *f)
 {
     q->active++;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The queue of all fetches: first those that readers wait for, then read-ahead, then loads. The last two leave the queue only shortly
- * before their store has a connection for them. So a slow store holds neither the slots nor the space that others need.
+ * Schedules a worker's fetches, of which only a limited number (*slots*) run at once: first those that readers wait
+ * for, then read-ahead, then loads. The last two leave the queue only shortly before their store has a connection for
+ * them. So a slow store holds neither the slots nor the space that others need.
  *
  * Fetches from peers take no slot, since a peer may need one of ours to respond. Owner: the background loop.
  */
@@ -10,7 +11,8 @@
 #include "base/rate.h"
 #include "worker/core/worker_attachments.h"
 
-#define FETCH_RATE_PARTS 4 /* under fill_rate, a range or a burst has at most this part of a second's bytes */
+/* Under the option fill_rate, one range or burst has at most 1/FETCH_RATE_PARTS of a second's bytes. */
+#define FETCH_RATE_PARTS 4
 
 /* One fetch. The caller embeds it in its own state. */
 struct fetch {
@@ -26,7 +28,7 @@ struct fetch {
     bool started, takes_share;
 };
 
-/* One store, or all peers. */
+/* The waiting fetches for one store, or for all other workers together. */
 struct fetch_source {
     struct list link, waiting[UFS_PRIORITIES];
     uint32_t attachment;
@@ -52,7 +54,7 @@ void fetch_queue_init(struct fetch_queue *q, struct loop *loop, const struct wor
 /* From now on every fetch starts at once. */
 void fetch_queue_stop(struct fetch_queue *q);
 
-/* Start all fetches that may start. None of the functions below does that. */
+/* Start all fetches that may start now. Call it after the functions below, which start nothing themselves. */
 void fetch_queue_run(struct fetch_queue *q);
 
 int fetch_queue_add(struct fetch_queue *q, struct fetch *f); /* Errors: -ENOMEM */
@@ -60,5 +62,5 @@ void fetch_queue_hurry(struct fetch *f, enum ufs_priority priority);
 void fetch_queue_received(struct fetch *f); /* the fetch no longer needs its connection */
 void fetch_queue_end(struct fetch_queue *q, struct fetch *f);
 
-/* Returns whether two more requests to this store would start at once. Waiting loads do not count. */
+/* Returns whether two more requests to this store would start at once. Queued fetches of cv load are ignored. */
 bool fetch_queue_has_capacity(struct fetch_queue *q, uint32_t attachment);

@@ -11,13 +11,15 @@
 #include "wire/data_flags.h"
 #include "wire/worker_map.h"
 
-#define MAP_MS        2000
-#define IN_VAIN_MS    900 /* a call that fails sooner costs little */
+#define MAP_MS 2000
+/* A peer is avoided only if its call took this long to fail; a quicker failure costs little. */
+#define IN_VAIN_MS    900
 #define LEFT_OUT_MS   5000ull
 #define DOUBLINGS_MAX 6u
 #define ORDER_MAX     16
 
-#define SLOW_COPY_MS      100 /* a copy is slow after this time, plus an allowance for each byte */
+/* A read from a peer counts as slow after this time, plus SLOW_COPY_BYTE_NS for each byte. */
+#define SLOW_COPY_MS      100
 #define SLOW_COPY_BYTE_NS 250
 #define SLOW_FOR_MS       5000
 #define DOUBT_MS          10000
@@ -267,14 +269,15 @@ bool fill_peers_wait(struct fill_peers *p, struct peers_wait *w)
     return waits;
 }
 
-/* Returns whether the peer is avoided as slow. A slow owner still gets one call at a time. So we learn when it is fast
- * again, and our reports show the leader while it is slow. */
+/* Returns whether a block's owner is avoided as slow. An owner that only we have found slow still gets one call at a
+ * time. So we learn when it is fast again, and until then our reports tell the leader that it is slow. */
 static bool is_shunned(const struct fill_peer *owner)
 {
     return owner && !owner->leaving && (owner->sick || (owner->calls && clock_ns() < owner->slow_until_ns));
 }
 
-/* Readers of a slow owner come to us. Few others have its blocks, so querying them would only delay the fetch. */
+/* With PEERS_HOLDING, no other worker is returned while the block's owner is avoided as slow. Few others have its
+ * blocks, so querying them would only delay the fetch. */
 unsigned fill_peers_order(const struct fill_peers *p, uint64_t inode, uint32_t index, enum peers_kind kind,
                           unsigned max, uint64_t *ret)
 {

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Prefetching begins after programs have read 16 uncached files, or 16 MiB of whole files. For a reader in order it is
- * up to 128 files or 256 MiB ahead. The rest of a directory follows after a sixteenth of it, and at least three files,
- * were read.
+ * Prefetches the next files of a directory that programs are reading. fill_prefetch.h explains the design, and calls
+ * such a speculative prefetch a *guess*. Prefetching begins after programs have read 16 uncached files, or 16 MiB of
+ * whole files. For a reader in order it is up to 128 files or 256 MiB ahead. The rest of a directory follows after a
+ * sixteenth of it, and at least three files, were read.
  *
- * Eviction takes cold data first (block_evict.h), so guesses have space if the data in use fits into four fifths of what is
- * empty or cold. The data in use is one directory, or all that were read out of order in the last minute, or the file whose
- * rest a client guesses. The guesses of a larger set would displace each other. They go on only while a quarter of the cache is empty.
+ * Eviction takes cold data first (block_evict.h), so guesses have space if the data in use fits into four fifths of
+ * what is empty or cold. The data in use is one directory, or all that were read out of order in the last minute, or
+ * the file whose rest a client guesses. The guesses for a larger set would displace each other, so they continue only
+ * while a quarter of the cache is empty.
  *
  * Without space, readers in order get a 64th of the cache, and a client's file may have a sixteenth of it.
  */
@@ -25,30 +27,36 @@
 #include "worker/fill/fill_peers.h"
 #include "worker/core/worker_history.h"
 
-#define SMALL_BYTES        BLOCK_CHUNK_BYTES /* any read of such a file fetches all of it */
-#define FIRST_READS        16u               /* chunks of an attachment, before its first guess */
-#define MISSES_PER_REQUEST 16u               /* out of order, between two questions for a directory's next files */
-#define NEAR_FILES         4u                /* a reader in order may skip fewer */
+#define SMALL_BYTES BLOCK_CHUNK_BYTES /* any read of a file up to this size fetches all of it */
+/* Programs must read this many chunks of an attachment before prefetching begins. */
+#define FIRST_READS 16u
+/* Misses out of order after which we ask the master again for a directory's next files. */
+#define MISSES_PER_REQUEST 16u
+#define NEAR_FILES         4u /* a reader still counts as in order if it skips fewer files than this */
 #define WINDOW_FILES       128u
 #define FLYING_MAX         128u
-#define WINDOW_BYTES       (256u << 20) /* of a directory, and of all guesses in flight */
-#define DENSE_READS        3u
-#define DENSE_PART         16u
-#define RESERVE_PERCENT    6u  /* of the cache: eviction keeps so much empty */
-#define UNREAD_PART        64u /* of any cache may be unread guesses: far less than its cold part */
-#define FILE_PART          16u /* of any cache may be a file whose rest is guessed */
-#define GUESS_NS           (120 * NS_PER_S)
-#define FORGET_NS          (60 * NS_PER_S)
-#define CALL_NS            (30 * NS_PER_S)
+/* The most bytes prefetched ahead of a reader, and the most in flight for all readers. */
+#define WINDOW_BYTES    (256u << 20)
+#define DENSE_READS     3u
+#define DENSE_PART      16u
+#define RESERVE_PERCENT 6u /* eviction keeps this percentage of the cache empty */
+/* Unread prefetched files may always take this fraction of the cache, far less than its cold part. */
+#define UNREAD_PART 64u
+/* A client may always prefetch the rest of a file that takes at most this fraction of the cache. */
+#define FILE_PART 16u
+#define GUESS_NS  (120 * NS_PER_S)
+#define FORGET_NS (60 * NS_PER_S)
+#define CALL_NS   (30 * NS_PER_S)
 
-/* Of an attachment. */
+/* The budget and the statistics of prefetching for one attachment. */
 struct account {
     uint32_t attachment;
     uint64_t used_ns, refused_ns;
     uint64_t credit_bytes, credit_files, unread_bytes;
     uint64_t reads, guesses, hits;
     uint64_t minute,
-        set_bytes[2]; /* of the directories that were read out of order in this minute, and in the one before */
+        /* The sizes of the directories that were read out of order in this minute, and in the one before. */
+        set_bytes[2];
     struct earnings {
         uint64_t bytes, files;
     } pending;
@@ -56,28 +64,28 @@ struct account {
 
 struct directory {
     struct fill_prefetch *prefetch;
-    struct list link; /* in hungry */
+    struct list link; /* the entry in fill_prefetch.hungry */
     uint64_t inode, used_ns;
     uint32_t attachment;
-    uint64_t reads, entries; /* on this worker; in all */
-    uint64_t offered, owned; /* files that the master has named; ours among them */
+    uint64_t reads, entries; /* files read on this worker; all entries of the directory */
+    uint64_t offered, owned; /* files that the master has listed; those of them that this worker owns */
     uint64_t owned_bytes;
-    uint64_t minute;         /* in which its account has last counted it; 0: never */
-    uint32_t misses;         /* since the last question */
-    uint32_t wanted, unread; /* of the window: files to be guessed; guessed */
-    uint32_t unread_before;  /* guesses of the same window in the directories that the reader has yet to finish */
-    uint64_t next_directory; /* in its parent; 0: none, or not known yet */
-    bool is_walked;          /* a window has reached the end of the directory before it */
-    bool large;              /* its large files are read, too */
+    uint64_t minute;         /* the minute in which account.set_bytes last counted the directory; 0: never */
+    uint32_t misses;         /* misses out of order since the last request for names */
+    uint32_t wanted, unread; /* in the read-ahead window: files still to prefetch; prefetched files not yet read */
+    uint32_t unread_before;  /* the window's unread files in earlier directories, which the reader has yet to finish */
+    uint64_t next_directory; /* the directory that follows in the parent; 0: none, or not known yet */
+    bool is_walked;          /* a read-ahead window has reached the end of the previous directory */
+    bool large;              /* programs also read the directory's large files */
     bool shuffled;           /* a reader has missed a file out of order */
     bool requesting, ended, wrapped;
-    struct buf files; /* struct rec_sibling: ours of the last response */
-    size_t next;      /* of these */
+    struct buf files; /* the files of the master's last response that this worker owns (struct rec_sibling) */
+    size_t next;      /* the index in `files` of the next file to prefetch */
     char after[NAME_MAX + 1];
     struct worker_call call;
 };
 
-/* The first block of a large file that a reader has missed. */
+/* Tracks how much of the first block of an uncached large file its reader has requested. */
 struct reading {
     uint64_t inode, chunks;
     uint64_t directory; /* 0: not known yet */
@@ -86,13 +94,14 @@ struct reading {
     char name[NAME_MAX + 1];
 };
 
-/* A guess that nobody has read. Whoever sets block to 0 accounts for it. */
+/* Marks a prefetched block that nobody has read yet. The thread that resets `block` to 0 updates the statistics for
+ * it. */
 struct mark {
-    _Atomic uint64_t block;     /* id_of() */
-    _Atomic uint64_t directory; /* 0: a client has guessed */
-    _Atomic uint64_t charged;   /* the block again, until a reader has heard that it was fetched */
+    _Atomic uint64_t block;     /* the block's id_of(); 0: none */
+    _Atomic uint64_t directory; /* the file's directory; 0: a client has requested the prefetch */
+    _Atomic uint64_t charged;   /* the block's id_of(), until a reader has been charged for the fetched bytes */
     _Atomic uint32_t bytes;
-    _Atomic bool chargeable; /* none of its ranges has begun */
+    _Atomic bool chargeable; /* no GET of the block has begun yet */
 };
 
 struct guess {
@@ -110,7 +119,7 @@ struct hit {
     uint64_t inode;
 };
 
-/* In the tables, a newcomer replaces what has its place. */
+/* The state of a worker's prefetching. Its tables are direct-mapped: a new entry replaces the one in its slot. */
 struct fill_prefetch {
     struct fill_prefetch_options o;
     struct account accounts[16];
@@ -121,15 +130,15 @@ struct fill_prefetch {
     struct directory **directories;
     struct mark *marks;
     size_t directory_count, mark_count;
-    struct list hungry; /* directories that may want guesses: the last used first */
-    struct rate pages;  /* of names. Each counts once for each worker */
+    struct list hungry; /* directories that may need more prefetching, the most recently used first */
+    struct rate pages;  /* limits the requests for pages of names; each counts once for each worker of the cluster */
     uint32_t flying;
     uint64_t flying_bytes;
-    _Atomic uint32_t busy; /* guesses, questions and hits on their way */
+    _Atomic uint32_t busy; /* prefetches, requests for names and posted hits that have not ended */
     bool stopping;
 };
 
-static void feed(struct fill_prefetch *p);
+static void start_prefetches(struct fill_prefetch *p);
 
 /* ---- tables ---- */
 
@@ -156,7 +165,8 @@ static void directory_free(struct directory *d)
     free(d);
 }
 
-/* NULL: there is no room for it now. */
+/* Returns the directory's state, which is created if it is missing or too old. NULL: memory is short, or its slot's
+ * entry awaits a response. */
 static struct directory *directory_get(struct fill_prefetch *p, uint64_t inode, uint32_t attachment)
 {
     struct directory **place = place_of(p, inode), *d = *place;
@@ -171,7 +181,7 @@ static struct directory *directory_get(struct fill_prefetch *p, uint64_t inode, 
     return d;
 }
 
-static void make_hungry(struct directory *d)
+static void queue_directory(struct directory *d)
 {
     list_remove(&d->link);
     list_push_front(&d->prefetch->hungry, &d->link);
@@ -182,7 +192,7 @@ static const struct rec_sibling *file_at(const struct directory *d, size_t i)
     return i < d->files.n / sizeof(struct rec_sibling) ? (const struct rec_sibling *)d->files.p + i : NULL;
 }
 
-/* That of a first block is its inode. */
+/* Returns the block's key in the table of prefetched blocks. For a file's first block, that is its inode. */
 static uint64_t id_of(const struct rec_block *b)
 {
     return b->index ? hash_u64(b->inode) + b->index : b->inode;
@@ -208,8 +218,9 @@ static bool has_empty_space(const struct block_store_status *cache, uint64_t byt
     return cache->used_bytes + cache->reserved_bytes + bytes < cache->capacity_bytes / 4 * 3;
 }
 
-/* Fills that are under way count as cold data. The free space leaves out volumes that take no writes, so the empty space may be more.
- * It ignores other data on the disks, so the capacity may be less. */
+/* Returns how many bytes prefetching may fill: four fifths of the empty and cold space, after eviction's reserve.
+ * Running fills count as cold data. worker_volumes_free_space() leaves out volumes that take no writes, so the empty
+ * space may be larger. It also ignores other data on the disks, so the capacity limits it. */
 static uint64_t space_for_guesses(const struct fill_prefetch *p, struct block_store_status *ret_cache)
 {
     struct worker_volumes *volumes = p->o.worker.core->volumes;
@@ -229,7 +240,7 @@ static void step_ended(struct fill_prefetch *p)
     if (p->stopping)
         p->o.ended(p->o.fill);
     else
-        feed(p);
+        start_prefetches(p);
 }
 
 /* ---- the next files ---- */
@@ -262,7 +273,9 @@ static int take_files(struct directory *d, const struct rpc_frame *f)
     return 0;
 }
 
-/* The master refuses where guesses are not allowed, and an older one does not know the question. */
+/* Take the master's list of a directory's next files. After an error, new misses in the attachment start no prefetching
+ * for a minute. The master refuses if the attachment forbids prefetching, and an older master does not know the
+ * request. */
 static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct directory *d = container_of(call, struct directory, call);
@@ -272,11 +285,12 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
         account_of(p, d->attachment)->refused_ns = loop_now(p->o.loop);
         d->ended = d->wrapped = true;
     }
-    make_hungry(d);
+    queue_directory(d);
     step_ended(p);
 }
 
-/* Every worker needs the same names, so the leader's work would grow with the workers. Each has an equal share of one budget. */
+/* Returns whether the rate limit allows another request for names. Every worker needs the same names, so the leader's
+ * work would grow with the cluster. Each worker therefore gets an equal share of one budget. */
 static bool may_request_siblings(struct fill_prefetch *p)
 {
     return !rate_delay_ns(&p->pages, loop_now(p->o.loop), bound(worker_prefetch_pages), NS_PER_S);
@@ -295,7 +309,7 @@ static void request_siblings(struct directory *d)
     worker_master_call(p->o.worker.master, &d->call, MSG_siblings, msg_siblings_desc(), &m, clock_ns() + CALL_NS);
 }
 
-/* ---- guessing ---- */
+/* ---- speculative prefetches ---- */
 
 static void refund(struct account *a, uint32_t bytes)
 {
@@ -304,7 +318,7 @@ static void refund(struct account *a, uint32_t bytes)
     a->unread_bytes -= min(a->unread_bytes, (uint64_t)bytes);
 }
 
-static void guess_ended(struct fill_wait *w)
+static void prefetch_ended(struct fill_wait *w)
 {
     struct guess *g = container_of(w, struct guess, wait);
     struct fill_prefetch *p = g->prefetch;
@@ -315,7 +329,7 @@ static void guess_ended(struct fill_wait *w)
                             FETCH_AHEAD, "", w->peer);
     if (w->fetched || !mark_take(mark_of(p, b->inode), b->inode)) {
         WORKER_COUNT(p->o.worker.metrics, prefetch_bytes, b->base_length);
-    } else if (w->result == 0) { /* the cache had it */
+    } else if (w->result == 0) { /* the file was already cached, so refund the budget */
         struct account *a = account_of(p, b->attachment);
         refund(a, b->base_length);
         a->guesses -= a->guesses > 0;
@@ -349,10 +363,11 @@ static void guess(struct directory *d, struct account *a, const struct rec_sibli
         .ahead = true,
         .guess = true,
         .range_chunks =
-            chunks_of((uint32_t)((p->flying_bytes + file->bytes) / FLYING_MAX)), /* the first are needed soon */
+            /* The first files are needed soon, so fetch in small parallel ranges while little is in flight. */
+        chunks_of((uint32_t)((p->flying_bytes + file->bytes) / FLYING_MAX)),
         .deadline_ns = clock_ns() + GUESS_NS,
         .home = p->o.loop,
-        .done = guess_ended,
+        .done = prefetch_ended,
     };
     m->directory = d->inode;
     m->bytes = file->bytes;
@@ -375,7 +390,8 @@ static bool is_dense(const struct directory *d)
     return d->reads >= DENSE_READS && d->owned && d->reads * DENSE_PART * d->offered >= d->entries * d->owned;
 }
 
-/* Returns the size of the data in use, as far as this worker would guess it. */
+/* Add the directory to the attachment's working set if it is read out of order. Returns the size of that set, or of the
+ * directory if it is larger. Only files that this worker owns count. */
 static uint64_t count_in_set(struct account *a, struct directory *d)
 {
     const uint64_t minute = loop_now(d->prefetch->o.loop) / FORGET_NS + 1;
@@ -392,8 +408,10 @@ static uint64_t count_in_set(struct account *a, struct directory *d)
     return max(bytes, max(a->set_bytes[0], a->set_bytes[1]));
 }
 
-/* The window has reached the end of d. A program that reads one directory, such as a partition, gets no guess beyond it. */
-static void pass_window_on(struct directory *d)
+/* Continue the read-ahead window in the next directory, now that it has reached the end of d. That happens only if the
+ * reader came to d from the previous directory. So a program that reads just one directory, such as a partition, causes
+ * no prefetch beyond it. */
+static void extend_window_to_next(struct directory *d)
 {
     struct fill_prefetch *p = d->prefetch;
     if (!d->next_directory || d->shuffled || place_of(p, d->next_directory) == place_of(p, d->inode))
@@ -410,15 +428,16 @@ static void pass_window_on(struct directory *d)
     d->wanted = 0;
     if (!next->entries && !next->requesting && !next->ended && may_request_siblings(p)) {
         next->large = d->large;
-        next->wrapped = true; /* it begins with the first name */
+        next->wrapped = true; /* the listing starts at the first name, so it need not wrap around */
         request_siblings(next);
     }
     list_remove(&next->link);
     list_push_back(&p->hungry, &next->link);
 }
 
-/* Returns whether the directory still wants more. */
-static bool feed_directory(struct directory *d, const struct block_store_status *cache, uint64_t space)
+/* Start the prefetches that the directory needs. Returns true if more are needed, but must wait for budget or for
+ * running ones to end. */
+static bool prefetch_directory(struct directory *d, const struct block_store_status *cache, uint64_t space)
 {
     struct fill_prefetch *p = d->prefetch;
     struct account *a = account_of(p, d->attachment);
@@ -442,7 +461,7 @@ static bool feed_directory(struct directory *d, const struct block_store_status 
             continue;
         }
         if (d->ended && in_window)
-            pass_window_on(d);
+            extend_window_to_next(d);
         if ((d->ended && (!all || d->wrapped)) || !may_request_siblings(p))
             return false;
         if (d->ended) {
@@ -454,20 +473,21 @@ static bool feed_directory(struct directory *d, const struct block_store_status 
     return false;
 }
 
-static void feed(struct fill_prefetch *p)
+static void start_prefetches(struct fill_prefetch *p)
 {
     struct block_store_status cache;
     if (list_empty(&p->hungry) || p->flying == FLYING_MAX)
         return;
     const uint64_t space = space_for_guesses(p, &cache);
     while (!list_empty(&p->hungry) &&
-           !feed_directory(list_entry(p->hungry.next, struct directory, link), &cache, space))
+           !prefetch_directory(list_entry(p->hungry.next, struct directory, link), &cache, space))
         list_remove(p->hungry.next);
 }
 
 /* ---- what readers do ---- */
 
-/* Returns the directory, or NULL. */
+/* Count the read of a file for its attachment and its directory. Returns the directory's state, or NULL if that is not
+ * available. */
 static struct directory *note_read(struct fill_prefetch *p, struct account *a, uint64_t directory, uint32_t bytes)
 {
     struct directory *d = directory_get(p, directory, a->attachment);
@@ -497,18 +517,21 @@ static void note_miss(struct fill_prefetch *p, const struct rec_block *b, uint64
     struct directory *d = note_read(p, a, directory, b->base_length);
     a->credit_files++;
     a->credit_bytes += b->base_length;
-    if (d && !d->large && !d->requesting && b->file_bytes > SMALL_BYTES) { /* the files that we know are too few */
+    /* Start over at the directory's first large file, because our list of its names has only the small ones. */
+    if (d && !d->large && !d->requesting && b->file_bytes > SMALL_BYTES) {
         d->large = true;
         d->wrapped = false;
         d->entries = 0;
         d->reads = 1;
     }
     a->unread_bytes -=
-        min(a->unread_bytes, (uint64_t)b->base_length / UNREAD_PART); /* wasted guesses leave the cache in time */
+        /* Let the count of unread prefetched bytes decay, because eviction removes those that are never read. */
+        min(a->unread_bytes, (uint64_t)b->base_length / UNREAD_PART);
     if (!d || d->requesting || a->reads < FIRST_READS || (a->refused_ns && a->refused_ns + FORGET_NS > a->used_ns))
         return;
     const bool trusted =
-        a->hits >= FIRST_READS && 4 * a->hits >= 3 * a->guesses; /* then a new directory needs no proof */
+        /* If most prefetches were read, prefetch in a new directory from its first miss on. */
+        a->hits >= FIRST_READS && 4 * a->hits >= 3 * a->guesses;
     const bool in_order = skip_to(d, b->inode);
     d->shuffled |= d->entries && !in_order;
     d->misses += d->entries && !in_order;
@@ -522,11 +545,12 @@ static void note_miss(struct fill_prefetch *p, const struct rec_block *b, uint64
         d->unread = 0;
         request_siblings(d);
     }
-    make_hungry(d);
-    feed(p);
+    queue_directory(d);
+    start_prefetches(p);
 }
 
-/* NULL: it is not the first block of a large file. */
+/* Returns the entry that tracks the reads of this block, and creates it if necessary. NULL: b is not the clean first
+ * block of a large file, or the worker stops. */
 static struct reading *reading_get(struct fill_prefetch *p, const struct rec_block *b)
 {
     struct reading *r = &p->readings[b->inode % array_size(p->readings)];
@@ -557,7 +581,8 @@ void fill_prefetch_wanted(struct fill_prefetch *p, const struct rec_block *b, ui
     count_if_read(p, r, b);
 }
 
-/* A guess that was evicted before its reader came has counted as a hit a moment ago. */
+/* Take back the hit that fill_prefetch_used() has just counted for this block, if there was one. The block was
+ * prefetched, but evicted before its reader came. */
 static void undo_hit(struct fill_prefetch *p, const struct rec_block *b, uint64_t directory)
 {
     struct recent_hit *h = &p->recent_hits[b->inode % array_size(p->recent_hits)];
@@ -567,7 +592,8 @@ static void undo_hit(struct fill_prefetch *p, const struct rec_block *b, uint64_
     struct directory *d = *place_of(p, directory);
     h->inode = 0;
     a->hits -= a->hits > 0;
-    a->unread_bytes += 2ull * b->base_length; /* its room may have gone to another guess */
+    /* twice, because another prefetch may have taken the space that the hit had released. */
+    a->unread_bytes += 2ull * b->base_length;
     a->credit_bytes -= min(a->credit_bytes, 2 * (uint64_t)b->base_length);
     a->credit_files -= min(a->credit_files, (uint64_t)2);
     if (d && d->inode == directory)
@@ -591,7 +617,8 @@ void fill_prefetch_missed(struct fill_prefetch *p, const struct rec_block *b, co
     count_if_read(p, r, b);
 }
 
-/* A guess that is read returns its price, and earns as much. */
+/* Count the read of a prefetched file. It refunds the file's cost to the budget, earns the same amount again, and
+ * widens the window. */
 static void note_hit(struct fill_prefetch *p, const struct hit *h)
 {
     struct account *a = account_of(p, h->attachment);
@@ -604,7 +631,7 @@ static void note_hit(struct fill_prefetch *p, const struct hit *h)
     if (d) {
         d->unread -= d->unread > 0;
         d->wanted = min(d->wanted + 2, WINDOW_FILES);
-        make_hungry(d);
+        queue_directory(d);
     }
 }
 
@@ -631,7 +658,7 @@ void fill_prefetch_used(struct fill_prefetch *p, const struct rec_block *b)
     loop_post(p->o.loop, &h->job);
 }
 
-/* ---- what clients guess ---- */
+/* ---- speculative prefetches of clients ---- */
 
 bool fill_prefetch_admits(const struct fill_prefetch *p, const struct rec_block *b)
 {
@@ -641,7 +668,7 @@ bool fill_prefetch_admits(const struct fill_prefetch *p, const struct rec_block 
            has_empty_space(&cache, min(b->file_bytes, (uint64_t)WINDOW_BYTES));
 }
 
-/* A race only makes the count of used bytes inexact. */
+/* This takes no lock. A race only makes the metric of used prefetched bytes inexact. */
 void fill_prefetch_guessed(struct fill_prefetch *p, const struct rec_block *b, uint32_t bytes)
 {
     struct mark *m = mark_of(p, id_of(b));
@@ -650,7 +677,7 @@ void fill_prefetch_guessed(struct fill_prefetch *p, const struct rec_block *b, u
     m->block = id_of(b);
 }
 
-/* ---- who hears of the fetch ---- */
+/* ---- charging prefetched bytes to their first reader ---- */
 
 void fill_prefetch_charge(struct fill_prefetch *p, const struct rec_block *b)
 {
@@ -672,7 +699,7 @@ uint32_t fill_prefetch_take_charge(struct fill_prefetch *p, const struct rec_blo
                : 0;
 }
 
-/* ---- life ---- */
+/* ---- lifetime ---- */
 
 int fill_prefetch_new(const struct fill_prefetch_options *o, struct fill_prefetch **ret)
 {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Completes the requests that wait for fetched chunks, and completes the stop when all fetches have ended. */
+/* Completes the requests that wait for a worker's fetches of chunks. When the worker stops, it also reports that the
+ * last fetch has ended. */
 #include "base/slow.h"
 #include "worker/fill/fill_prefetch.h"
 #include "worker/fill/worker_flight.h"
@@ -55,7 +56,8 @@ void flight_release(struct flight *f, struct fill_wait *w, int result, uint64_t 
                                 .deadline_ns = w->deadline_ns,
                                 .home = f->fill->loop,
                                 .done = free_wait};
-    /* The read-ahead comes first, so that no other request is charged for the chunks. */
+    /* Put the read-ahead first in the list. flight_settle() charges the miss to the first waiter, so no other request
+     * pays for these chunks again. */
     list_push_front(&f->waits, &ahead->link);
     w->missed += missed;
     fill_wait_end(w, result);

@@ -8,9 +8,11 @@
 #include "base/error.h"
 #include "worker/fill/recent_blocks.h"
 
-#define IN_USE_MAX      64 /* an admission gives up after so many copies that are in use */
-#define TRIM_IN_USE_MAX 2  /* a trim gives up after so many copies in use; each fetch repeats the trim */
-#define FULL_PERCENT    90 /* copies beyond their share fill the cache up to here, which is below the start of eviction */
+#define IN_USE_MAX 64 /* host_copies_admit() gives up after finding this many copies in use */
+/* host_copies_trim() gives up after finding this many copies in use; the next fetch tries again. */
+#define TRIM_IN_USE_MAX 2
+/* Copies beyond their share may fill the cache to this percentage, which is below the start of eviction. */
+#define FULL_PERCENT 90
 
 struct copy {
     struct recent_block block;
@@ -18,7 +20,7 @@ struct copy {
 };
 
 /* A block that was read from another host. */
-struct visit {
+struct remote_read {
     struct recent_block block;
     uint64_t travelled; /* host_copies.travelled before this read */
     uint32_t offset;
@@ -41,7 +43,7 @@ static struct block_key key_of(const struct rec_block *b)
 
 struct limits {
     uint64_t share; /* worker.host_copy_percent of the cache, in bytes */
-    uint64_t most;  /* the share, or the space that no other data needs if that is more */
+    uint64_t most;  /* the limit for all copies: `share`, or the space that no other data needs if that is more */
 };
 
 static struct limits limits_of(struct host_copies *c)
@@ -57,12 +59,13 @@ static struct limits limits_of(struct host_copies *c)
 
 /* ---- which blocks ---- */
 
-/* Would a copy from the last visit still be here? Otherwise the next one is in vain too, as in each pass over a large data set.
- * A reader that begins elsewhere wants other bytes. */
+/* Record a client's read of another host's block. Returns whether it repeats an earlier read so soon that a copy from
+ * then would still be cached. If not, a new copy would be evicted unused too, as in each pass over a large data set. A
+ * read that begins at another offset is no repetition, unless the client says so. */
 static bool is_read_again(struct host_copies *c, const struct msg_block_keep *m, uint64_t share)
 {
     const struct block_key key = key_of(&m->block);
-    struct visit *v = recent_blocks_get(&c->visits, &key, sizeof(*v), bound(worker_host_copies));
+    struct remote_read *v = recent_blocks_get(&c->visits, &key, sizeof(*v), bound(worker_host_copies));
     if (!v)
         return false;
     bool again = v->known && (m->again || v->offset == m->offset) && c->travelled - v->travelled <= share;
@@ -86,7 +89,8 @@ enum block_keep host_copies_judge(struct host_copies *c, const struct msg_block_
 {
     const struct block_key key = key_of(&m->block);
     const struct limits limits = limits_of(c);
-    /* The owners serve small samples well, but each page fault in a large mapped file would wait for the network. */
+    /* Only files of several blocks may also use the free space beyond the share. The owners serve small files well,
+     * but each page fault in a large mapped file would wait for the network. */
     const uint64_t share = m->block.file_bytes > m->block.block_bytes ? limits.most : limits.share;
     enum block_keep verdict = here ? KEEP_NOW : KEEP_NOT;
     assert(m->offset < m->block.base_length);
@@ -122,9 +126,9 @@ void host_copies_forget(struct host_copies *c, const struct block_key *key)
     pthread_mutex_unlock(&c->lock);
 }
 
-/* Drop a host copy, and return whether it is gone. A file that clients have open could only go as a whole, with the
- * blocks that this worker owns. */
-static bool drop(struct host_copies *c, const struct block_key *key)
+/* Drop a host copy, and return whether it no longer counts as one. A copy in a file that clients have open stays: that
+ * file could only be dropped as a whole, with the blocks that this worker owns. */
+static bool drop_copy(struct host_copies *c, const struct block_key *key)
 {
     struct worker_route *route cleanup(worker_route_release_p) = NULL;
     struct block_presence p;
@@ -176,7 +180,7 @@ int host_copies_admit(struct host_copies *c, const struct rec_block *b, uint64_t
         pthread_mutex_unlock(&c->lock);
         if (r != -EAGAIN)
             return r;
-        if (drop(c, &oldest))
+        if (drop_copy(c, &oldest))
             host_copies_forget(c, &oldest);
         else
             in_use++;
@@ -202,7 +206,7 @@ void host_copies_trim(struct host_copies *c)
         pthread_mutex_unlock(&c->lock);
         if (!oldest)
             return;
-        if (drop(c, &key))
+        if (drop_copy(c, &key))
             host_copies_forget(c, &key);
         else
             in_use++;

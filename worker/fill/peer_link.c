@@ -7,7 +7,7 @@
 
 #define WORKER_PORT  8997
 #define WATCH_MS     250
-#define SILENT_MS    2000 /* a peer that is silent so long, despite a ping, is dropped */
+#define SILENT_MS    2000 /* drop the connection if the peer is silent for this long, despite a ping */
 #define RECONNECT_MS 200
 
 struct peer_link {
@@ -44,7 +44,7 @@ static int connect_to(struct peer_link *l)
     return rpc_client_new(l->loop, &o, &l->conn);
 }
 
-static void pinged(struct rpc_call *call, int result, const struct rpc_frame *f)
+static void on_pong(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
 }
 
@@ -60,7 +60,7 @@ static void watch(struct loop_timer *timer)
     if (silent_ms >= SILENT_MS && rpc_call_busy(&l->ping)) {
         rpc_client_drop(l->conn);
     } else if (silent_ms >= WATCH_MS && !rpc_call_busy(&l->ping)) {
-        l->ping.done = pinged;
+        l->ping.done = on_pong;
         rpc_client_call(l->conn, &l->ping, MSG_ping, msg_ping_desc(), &(struct msg_ping){.sent_ns = clock_ns()},
                         UINT64_MAX);
     }

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A connection to another worker, on the background loop or on a store loop. It ends when the peer is silent. Call it from the background loop. */
+/* Sends requests to another worker over one connection, which runs on the background loop or on a loop for downloads.
+ * The connection is dropped when the peer is silent. Call the functions on the background loop. */
 #pragma once
 
 #include "rpc/rpc_client.h"
@@ -10,10 +11,10 @@ struct peer_link;
 /* One request to another worker. Zero it before its first use. */
 struct peer_call {
     void (*done)(struct peer_call *call, int result, const struct rpc_frame *f); /* as rpc_call.done */
-    /* Set it if the response has data. It runs on a store loop, and done() then gets its result and no frame. The
-     * message must stay valid until then. */
+    /* Set it if the response carries data. It handles the response on the connection's loop. done() then gets its
+     * result, and no frame. The request's message must stay valid until then. */
     int (*receive)(struct peer_call *call, const struct rpc_frame *f);
-    bool prompt; /* the response waits for no fetch: a peer that misses the deadline is at fault */
+    bool prompt; /* the peer needs no fetch to respond, so a missed deadline counts as its failure */
 
     /* Private to fill_peers.c. */
     void (*ended)(struct peer_call *call, int result, const struct rpc_frame *f);

@@ -10,9 +10,11 @@
 #include "base/hash.h"
 #include "worker/fill/recent_blocks.h"
 
-#define AT_ONCE_NS   (10 * NS_PER_S)
-#define IDLE_NS      (60 * NS_PER_S)   /* after this idle time, a tree's members may have evicted the block */
-#define LENGTH_MIN   BLOCK_CHUNK_BYTES /* a smaller block costs its owner less than the tree's requests would */
+#define AT_ONCE_NS (10 * NS_PER_S)
+/* A tree that nobody has joined for this long starts anew, since its members may have evicted the block. */
+#define IDLE_NS (60 * NS_PER_S)
+/* Smaller blocks get no tree, whose requests would cost the owner more than sending the block. */
+#define LENGTH_MIN   BLOCK_CHUNK_BYTES
 #define DIRECT_HOSTS 2
 #define CHILDREN     2
 #define CHUNKS       (BLOCK_BYTES_MAX / BLOCK_CHUNK_BYTES)
@@ -48,7 +50,7 @@ static struct tree *tree_of(struct reader_trees *t, const struct rec_block *b)
     return found ?: recent_blocks_add(&t->blocks, &key, sizeof(*found));
 }
 
-/* Count a host as a reader of the chunk. Returns whether the host is one too many. */
+/* Record a host as a reader of one chunk. Returns true if DIRECT_HOSTS other hosts already read it. */
 static bool add_reader(uint16_t readers[DIRECT_HOSTS], uint16_t host)
 {
     for (unsigned i = 0; i < DIRECT_HOSTS; i++)

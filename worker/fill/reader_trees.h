@@ -18,9 +18,11 @@ struct reader_trees;
 int reader_trees_new(struct reader_trees **ret); /* Errors: -ENOMEM */
 struct reader_trees *reader_trees_free(struct reader_trees *t);
 
-/* Note that the host of the worker `home` reads these chunks. Returns whether the block is crowded. */
+/* Note that a client reads these chunks; `home` is the worker of its host. Returns whether so many hosts read the block
+ * that they should get it through a tree of workers. */
 bool reader_trees_read(struct reader_trees *t, const struct rec_block *b, uint64_t home, uint64_t chunks,
                        uint64_t now_ns);
 
-/* Returns the worker that feeds this one; 0: the owner. */
+/* Add the worker to the block's distribution tree. Returns the worker from which it should copy the block; 0: the
+ * block's owner. */
 uint64_t reader_trees_join(struct reader_trees *t, const struct rec_block *b, uint64_t worker, uint64_t now_ns);

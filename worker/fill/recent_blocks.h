@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A table of blocks in the order of their last use. An entry is the first member of a larger struct. The owner does the
- * locking.
+ * A hash table of blocks in least-recently-used order, for the worker's bounded histories of blocks. An entry is the
+ * first member of a larger struct. The caller does the locking.
  */
 #pragma once
 
@@ -23,12 +23,13 @@ struct recent_blocks {
 int recent_blocks_init(struct recent_blocks *t);  /* Errors: -ENOMEM */
 void recent_blocks_fini(struct recent_blocks *t); /* frees the entries */
 
-/* These return the entry, or NULL. It becomes the newest. */
+/* Find or add the key's entry, and make it the most recently used. NULL: it is not found, or memory is short. */
 void *recent_blocks_find(struct recent_blocks *t, const struct block_key *key);
 void *recent_blocks_add(struct recent_blocks *t, const struct block_key *key, size_t size); /* the entry is zeroed */
 
 void *recent_blocks_oldest(const struct recent_blocks *t);
 void recent_blocks_delete(struct recent_blocks *t, struct recent_block *b);
 
-/* Find the entry, or add it. With `most` entries, it replaces the oldest, so entries must own no other memory. */
+/* Find the key's entry, or add it. If the table has `most` entries, the oldest is freed first, so entries must own no
+ * other memory. */
 void *recent_blocks_get(struct recent_blocks *t, const struct block_key *key, size_t size, uint64_t most);

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Stores fetched small files in groups. Files that arrive together share one disk task, which packs them into a
- * segment. In a stream of them, files wait PACK_NS for each other, and readers get copies at once.
- *
- * They also share one write of the index. A reader of a whole file gets its bytes from memory, before they are stored.
- * cv load always waits until they are stored.
+ * segment, and one write of the index. While many files arrive in quick succession (a *stream*), each waits up to
+ * PACK_NS for others. A reader of a whole file then gets its bytes from memory, before they are stored. cv load always
+ * waits until they are stored.
  */
 #include <string.h>
 
@@ -14,7 +13,7 @@
 #include "worker/fill/worker_flight.h"
 
 #define PACK_NS     (5 * NS_PER_MS)
-#define PACK_STREAM 16u /* so many files in flight, or close after each other, are a stream */
+#define PACK_STREAM 16u /* from this many files in flight or in quick succession on, files wait to be stored together */
 
 /* ---- in a disk queue ---- */
 
@@ -27,7 +26,7 @@ static void count_read(const struct run *r)
         block_read_end(worker_route_store(r->route), &read);
 }
 
-/* Store a group of small files on a disk thread. The result applies to the files that were not stored. */
+/* Store a group of small files on a disk thread. Returns the error for the files that could not be stored, or 0. */
 static int pack_work(struct disk_task *task)
 {
     struct run *first = container_of(task, struct run, task);
@@ -55,7 +54,7 @@ static int pack_work(struct disk_task *task)
 
 /* ---- on the loop ---- */
 
-static void packed(struct disk_task *task, int result)
+static void on_packed(struct disk_task *task, int result)
 {
     for (struct run *r = container_of(task, struct run, task), *next; r; r = next) {
         next = take(r->packed_next);
@@ -77,13 +76,13 @@ static void pack_all(struct loop_timer *timer)
                 p->runs[left++] = p->runs[i];
         p->count = left;
         loop_timer_stop(first->all->loop, timer);
-        first->task = (struct disk_task){pack_work, packed, p->stuck, first->all->loop, .is_brief = true};
+        first->task = (struct disk_task){pack_work, on_packed, p->stuck, first->all->loop, .is_brief = true};
         disk_task_start(&first->task, first->all->o.core->volumes, first->route);
     }
 }
 
-/* Give the reader a copy of the small file before it is stored. The fetch keeps its slot and its flight
- * (worker_flight.h), so the reader's next file needs others. */
+/* Give the reader a copy of the small file from memory, before it is stored. Returns whether that was done. The fetch
+ * keeps its slot in the queue and its struct flight until then, so this needs spare ones for the reader's next file. */
 static bool give_copy(struct run *r, struct fill_wait *w)
 {
     if (!w->takes_copy || w->block.base_length != r->bytes || r->all->flight_count >= bound(worker_flights) / 2 ||
@@ -94,8 +93,8 @@ static bool give_copy(struct run *r, struct fill_wait *w)
     return r->was_read = true;
 }
 
-/* Returns whether the fetched file may wait for others: no reader will wait for the disk, and more files are likely to
- * come. */
+/* Returns whether the fetched file may wait to be stored with others: more files are likely to come, and no reader will
+ * wait for the disk. A waiting reader gets a copy from memory for that purpose. */
 static bool try_to_linger(struct run *r)
 {
     const struct list *waits = &r->flight->waits;

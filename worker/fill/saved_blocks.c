@@ -83,7 +83,7 @@ unsigned saved_blocks_holders(struct saved_blocks *s, const struct block_key *ke
 
 /* ---- from written to cached ---- */
 
-/* A block that fails here only loses its place in the cache. */
+/* Errors are ignored: the block is then just not cached. */
 void saved_blocks_rebase(struct saved_blocks *s, struct block_store *store, const struct rec_saved_block *b)
 {
     const struct block_key written = {.inode = b->inode, .index = b->index, .version = b->version}, key = clean_key(b);
@@ -105,7 +105,7 @@ void saved_blocks_adopt(struct saved_blocks *s, struct block_store *store, const
 
 /* ---- notifying other workers ---- */
 
-struct letter {
+struct announcement {
     struct peer_call call;
     struct list link;
     uint64_t worker;
@@ -113,20 +113,20 @@ struct letter {
     uint32_t count;
 };
 
-static void delivered(struct peer_call *call, int result, const struct rpc_frame *f)
+static void on_announced(struct peer_call *call, int result, const struct rpc_frame *f)
 {
-    free(container_of(call, struct letter, call));
+    free(container_of(call, struct announcement, call));
 }
 
-static void add_to_letter(struct list *letters, uint64_t worker, const struct rec_saved_block *b)
+static void add_to_announcement(struct list *announcements, uint64_t worker, const struct rec_saved_block *b)
 {
-    struct letter *l = NULL;
-    list_for_each (e, letters)
-        if (list_entry(e, struct letter, link)->worker == worker)
-            l = list_entry(e, struct letter, link);
+    struct announcement *l = NULL;
+    list_for_each (e, announcements)
+        if (list_entry(e, struct announcement, link)->worker == worker)
+            l = list_entry(e, struct announcement, link);
     if (!l && (l = calloc(1, sizeof(*l)))) {
         l->worker = worker;
-        list_push_back(letters, &l->link);
+        list_push_back(announcements, &l->link);
     }
     if (l)
         l->count += rec_saved_block_append(&l->blocks, b) == 0;
@@ -134,7 +134,7 @@ static void add_to_letter(struct list *letters, uint64_t worker, const struct re
 
 void saved_blocks_announce(struct saved_blocks *s, struct fill_peers *peers, const struct wire_list *blocks)
 {
-    struct list letters = LIST_INIT(letters);
+    struct list announcements = LIST_INIT(announcements);
     rec_for_each (saved_block, b, blocks) {
         uint64_t to[REPLICAS_MAX + 1], owner;
         unsigned n = holders_of(&b, to);
@@ -142,12 +142,12 @@ void saved_blocks_announce(struct saved_blocks *s, struct fill_peers *peers, con
             to[n++] = owner;
         for (unsigned i = 0; i < n; i++)
             if (to[i] != s->core->worker)
-                add_to_letter(&letters, to[i], &b);
+                add_to_announcement(&announcements, to[i], &b);
     }
-    for (struct list *e; (e = list_pop_front(&letters));) {
-        struct letter *l = list_entry(e, struct letter, link);
+    for (struct list *e; (e = list_pop_front(&announcements));) {
+        struct announcement *l = list_entry(e, struct announcement, link);
         const struct msg_blocks_saved m = {wire_list_of(&l->blocks, l->count)};
-        l->call.done = delivered;
+        l->call.done = on_announced;
         int r = fill_peers_call(peers, l->worker, &l->call, MSG_blocks_saved, &m, clock_ns() + REPORT_NS);
         buf_fini(&l->blocks);
         if (r < 0)

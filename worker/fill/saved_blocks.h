@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Written blocks that were uploaded lately, and their *holders*: the workers that have the uploaded bytes. The leader
- * notifies the worker that uploads, and that one notifies the holders and each block's owner. A holder keeps its
- * replica as cache. The owner queries the holders before the under file system. It is only in memory, and whatever is
- * missed costs one fetch. Any thread, unless noted.
+ * Remembers which workers (*holders*) have the bytes of recently uploaded blocks, so that readers need not download
+ * them again. The leader notifies the worker that uploads, and that one notifies the holders and each block's owner. A
+ * holder keeps its replica as cache. The owner queries the holders before the under file system. The table is only in
+ * memory. A missing entry costs one fetch from the store. Any thread, unless noted.
  */
 #pragma once
 
@@ -21,11 +21,11 @@ bool saved_blocks_note(struct saved_blocks *s, const struct rec_saved_block *b);
 /* Get the workers that hold the uploaded block with this clean key. Returns their number. */
 unsigned saved_blocks_holders(struct saved_blocks *s, const struct block_key *key, uint64_t ret[REPLICAS_MAX]);
 
-/* Call block_write_rebase(), so that a reader needs no saved_blocks_adopt() for the block. BLOCKING. */
+/* Keep this worker's replica of an uploaded block as cached data of the new object (block_write_rebase()). BLOCKING. */
 void saved_blocks_rebase(struct saved_blocks *s, struct block_store *store, const struct rec_saved_block *b);
 
-/* A reader may come before saved_blocks_rebase(). If this worker holds the clean block `key` under its written version,
- * rebase it now. BLOCKING. */
+/* Call it before fetching the clean block `key`. If this worker still has the bytes as a written replica, it calls
+ * saved_blocks_rebase() now, which saves the fetch. BLOCKING. */
 void saved_blocks_adopt(struct saved_blocks *s, struct block_store *store, const struct block_key *key);
 
 /* Send blocks_saved to the blocks' holders and owners. On the background loop. */

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fetches a range for one request into its memory, if it cannot be cached or must not wait for its chunk. Also tries a
- * store for cv doctor.
+ * Fetches a range for one request into its memory, if it cannot be cached or must not wait for its chunk. It also tests
+ * access to a store, for cv doctor.
  *
- * A reader that has jumped says BLOCK_RANDOM. If the store is distant, its bytes come from here, in up to four parts
- * on slow connections, and their chunk is fetched as read-ahead. With prefetch=no, a read at the start of a file and a
- * worker's first read of an attachment still fetch their whole chunk.
+ * A random reader sets BLOCK_RANDOM. If the store is distant, its bytes come from here, in up to four parts on slow
+ * connections, and their chunk is fetched as read-ahead. With prefetch=no, a read at the start of a file and a worker's
+ * first read of an attachment still fetch their whole chunk.
  *
  * Distant means 10 ms or more, and such a read has up to 512 KiB. With prefetch=no, a chunk is cached once readers have fetched a third of it.
  *
- * A range that cannot be cached comes from the peers that have it, as in a flight. If the store has lost a frozen
- * block, all workers are queried.
+ * A range that cannot be cached comes from the peers that have it, as a cached one does. If the store has lost a block
+ * of a frozen attachment, all workers are queried.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -37,9 +37,10 @@ struct direct {
     struct origin_notice notice;
     struct block_sources holders;
     struct block_pull pull;
-    uint32_t first, got;         /* this part covers fetch.bytes of the requested range, from `first` on */
-    uint32_t pulled;             /* this many leading bytes came from peers */
-    struct list pieces, copying; /* a file thread owns `copying` */
+    uint32_t first, got; /* this part covers fetch.bytes of the requested range, from `first` on */
+    uint32_t pulled;     /* this many leading bytes came from peers */
+    /* Received buffers: those that wait, and those that a file thread is copying to the request. */
+    struct list pieces, copying;
     struct io_op copy;
     bool ended;
     bool is_trial; /* slow peers were skipped, so the store must progress within STORE_TRIAL_MS */
@@ -83,7 +84,7 @@ static int copy_work(void *arg)
 static void copy_more(struct io_op *op, int result)
 {
     struct direct *d = container_of(op, struct direct, copy);
-    assert(result == 0); /* the loop stops after the last fetch */
+    assert(result == 0); /* io_work() cannot fail, since the loop stops only after the last fetch */
     ufs_pieces_free(&d->copying);
     list_append_all(&d->copying, &d->pieces);
     if (!list_empty(&d->copying))
@@ -159,7 +160,8 @@ static void pull_next(struct block_sources *holders)
     if (d->got == d->fetch.bytes)
         return direct_end(d, 0);
     const uint32_t chunk = (d->wait->offset + d->first + d->got) / BLOCK_CHUNK_BYTES;
-    const bool store_is_next = holders->search == SEARCH_NONE; /* if so, half of the time is left for the store */
+    /* If the store is the fallback, a peer gets only half of the remaining time. */
+    const bool store_is_next = holders->search == SEARCH_NONE;
     d->pull = (struct block_pull){.loop = d->fill->loop,
                                   .peers = holders->core->peers,
                                   .source = block_sources_of(holders, chunk),
@@ -179,7 +181,8 @@ static void pull_next(struct block_sources *holders)
     end_as_changed(d);
 }
 
-/* Search all workers for the block. A random reader instead retries with a normal fetch, which caches the block. */
+/* Search all workers for a block that the store has lost. A random reader gets -EAGAIN instead, and retries with a
+ * normal fetch, which caches the block. */
 static void search_workers(struct direct *d)
 {
     if (d->wait->random)
@@ -191,8 +194,8 @@ static void search_workers(struct direct *d)
         pull_next(&d->holders);
 }
 
-/* Fail the fetch, because the store has made no progress within STORE_TRIAL_MS. The reader retries, and then no peer is
- * skipped. */
+/* Fail the fetch with -EAGAIN, because we skipped slow peers for a store that has then failed or taken over
+ * STORE_TRIAL_MS. The reader's retry queries those peers too. */
 static void end_trial(struct direct *d)
 {
     fill_peers_doubt_store(d->fill->o.core->peers, d->wait->block.attachment);
@@ -216,12 +219,13 @@ static void on_get_done(struct ufs_op *op)
     if (e == -CV_STALE_IDENTITY)
         return end_as_changed(d);
     e = run_error_of(op, e);
-    if (e == -CV_DEADLINE && d->wait->patient && d->watch.progress_ns) /* the reader then requests less */
+    /* The GET was too slow but made progress, so let the reader retry with a smaller range. */
+    if (e == -CV_DEADLINE && d->wait->patient && d->watch.progress_ns)
         e = -CV_STORE_WORKS;
     direct_end(d, e);
 }
 
-static void checked(struct ufs_op *op)
+static void on_store_checked(struct ufs_op *op)
 {
     struct direct *d = container_of(op, struct direct, op);
     if (d->wait->check_writing && !d->may_read && (op->result == 0 || op->result == -ENOENT)) {
@@ -241,10 +245,11 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
         return d->is_trial ? end_trial(d) : direct_end(d, result);
     d->op = (struct ufs_op){.deadline_ns = d->wait->deadline_ns == UINT64_MAX ? 0 : d->wait->deadline_ns};
     if (d->may_read)
-        return ufs_write(u, &d->op, &(struct ufs_write){.kind = UFS_WRITE_PROBE}, checked);
+        return ufs_write(u, &d->op, &(struct ufs_write){.kind = UFS_WRITE_PROBE}, on_store_checked);
     if (d->wait->check)
-        return ufs_check(u, &d->op, checked);
-    if (d->wait->patient) /* the outcome has to arrive in time */
+        return ufs_check(u, &d->op, on_store_checked);
+    /* End the GET after 7/8 of the request's time, so that our response reaches the client before its deadline. */
+    if (d->wait->patient)
         d->op.deadline_ns -= (d->op.deadline_ns - min(d->op.deadline_ns, d->wait->began_ns)) / 8;
     if (d->is_trial)
         d->op.deadline_ns = min(d->op.deadline_ns ?: UINT64_MAX, clock_ns() + STORE_TRIAL_MS * NS_PER_MS);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Handles cache misses: merges the requests for a block, and splits its missing chunks into parallel range fetches.
- * worker_flight.h defines flight, run and wait.
+ * Handles cache misses: merges the requests for a block, and splits its missing chunks into parallel range fetches. A
+ * *flight* is the state of all fetching for one block, and a *run* is the fetch of one range (worker_flight.h).
  */
 #include "worker/fill/worker_fill.h"
 
@@ -17,12 +17,12 @@
 #include "worker/fill/fill_prefetch.h"
 #include "worker/fill/worker_flight.h"
 
-#define GET_MS_MIN 1000   /* a range gets at least this long, even if the request's deadline is nearer */
-#define GET_MS_MAX 120000 /* a range gets at most this long */
+#define GET_MS_MIN 1000   /* a range fetch gets at least this long, even if the request's deadline is nearer */
+#define GET_MS_MAX 120000 /* the longest timeout of a range fetch */
 #define POLL_MS    100    /* interval between checks of a fetch's progress, for BLOCK_PATIENT */
 #define PASSED_MAX 16     /* readers that may bypass one range fetch; further readers wait for it */
 
-/* ---- flights ---------------------------------------------------------------------------------------------------- */
+/* ---- the table of blocks that are being fetched (flights) ---- */
 
 static struct flight **place(struct worker_fill *f, const struct rec_block *b)
 {
@@ -47,7 +47,7 @@ static void flight_free_when_idle(struct flight *f)
     fill_stopped_when_quiet(fill);
 }
 
-/* ---- runs ------------------------------------------------------------------------------------------------------- */
+/* ---- range fetches (runs) ---- */
 
 static void run_left(struct flight *f);
 
@@ -77,8 +77,8 @@ static bool make_runs(struct flight *f, uint64_t wanted, struct run_kind kind, u
     return true;
 }
 
-/* Raise the priority of each range fetch to that of the most urgent request that waits for it. */
-static void hurry(struct flight *f, const struct fill_wait *w)
+/* Raise the priority of the range fetches that w waits for, if w is more urgent than they are. */
+static void raise_priority(struct flight *f, const struct fill_wait *w)
 {
     const enum ufs_priority priority = run_priority((struct run_kind){.ahead = w->ahead, .load = w->load});
     list_for_each (e, &f->runs) {
@@ -92,8 +92,9 @@ static void hurry(struct flight *f, const struct fill_wait *w)
 
 /* ---- readers that jump ---- */
 
-/* Returns whether fetching only the reader's bytes beats waiting for its chunks. Not if those are arriving. */
-static bool may_pass(struct flight *f, const struct fill_wait *w)
+/* Returns whether a random reader is served sooner by a GET of only its own bytes than by waiting for whole chunks.
+ * That is false if those chunks are already arriving. */
+static bool may_bypass(struct flight *f, const struct fill_wait *w)
 {
     const struct ufs *u = worker_attachments_peek(f->fill->o.attachments, f->origin.attachment);
     const struct ufs_line *line = u && ufs_abilities(u) & UFS_CHECKS_FIRST ? ufs_line_of(u) : NULL;
@@ -116,7 +117,8 @@ struct scattered {
     uint32_t bytes[64]; /* the bytes that random readers have fetched from each chunk */
 };
 
-/* Returns the counts of a block's random reads, or NULL if the attachment may prefetch. */
+/* Returns the counts of bytes that random readers have fetched from each chunk of the block. They are kept only with
+ * prefetch=no, and for blocks of at least one chunk; otherwise returns NULL. */
 static struct scattered *scattered_of(struct worker_fill *f, const struct rec_block *b)
 {
     const struct ufs *u = worker_attachments_peek(f->o.attachments, b->attachment);
@@ -126,8 +128,8 @@ static struct scattered *scattered_of(struct worker_fill *f, const struct rec_bl
     return recent_blocks_get(&f->scattered, &key, sizeof(struct scattered), bound(worker_flights));
 }
 
-/* Returns whether caching the chunks would cost too much. With prefetch=no a chunk is cached when a third of it was
- * read. So readers pay at most four times their bytes. */
+/* Returns whether a random read should leave its chunk uncached. With prefetch=no, a chunk is cached only after readers
+ * have fetched a third of it. So they cause at most four times the traffic that they need. */
 static bool costs_too_much(struct flight *f, const struct fill_wait *w)
 {
     const uint64_t unrequested = w->left & ~f->taken & ~block_sources_chunks(&f->sources);
@@ -137,7 +139,7 @@ static bool costs_too_much(struct flight *f, const struct fill_wait *w)
 
 /* Let random readers fetch only their own bytes, beside the fetch of whole chunks. Their chunks are still cached, as
  * read-ahead, unless that costs too much. */
-static void let_readers_pass(struct flight *f)
+static void let_readers_bypass(struct flight *f)
 {
     list_for_each_safe (e, &f->waits) {
         struct fill_wait *w = list_entry(e, struct fill_wait, link);
@@ -145,17 +147,17 @@ static void let_readers_pass(struct flight *f)
             fill_wait_end(w, -EAGAIN);
             continue;
         }
-        const bool passes = w->random && may_pass(f, w);
+        const bool passes = w->random && may_bypass(f, w);
         w->random = false;
         if (passes)
             flight_release(f, w, -EAGAIN, 0);
     }
 }
 
-/* ---- the steps of a flight ---- */
+/* ---- the steps of fetching a block ---- */
 
-/* Request the object's location from the master only if the peers lack a wanted chunk. So copies are also made while no
- * master responds. */
+/* Ask the master which object has the block, but only if no peer has a wanted chunk. So blocks can be copied from peers
+ * even while no master responds. */
 static void request_origin(struct flight *f)
 {
     uint64_t wanted = 0, deadline_ns = 0;
@@ -194,7 +196,7 @@ static void flight_advance(struct flight *f)
         list_for_each (e, &f->runs)
             run_yield(list_entry(e, struct run, of_flight));
     if (f->known)
-        let_readers_pass(f);
+        let_readers_bypass(f);
     list_for_each (e, &f->waits) {
         const struct fill_wait *w = list_entry(e, struct fill_wait, link);
         needed |= w->ahead ? 0 : w->left;
@@ -241,7 +243,7 @@ static void flight_advance_soon(struct flight *f)
 static void run_left(struct flight *f)
 {
     if (!list_empty(&f->waits))
-        flight_advance(f); /* requests came while the range fetch ended, or it left chunks unfetched */
+        flight_advance(f); /* fetch for requests that came late, or whose chunks are still missing */
     flight_free_when_idle(f);
 }
 
@@ -293,8 +295,9 @@ static uint64_t progress_of(struct worker_fill *all, struct rec_block block, uin
     return progress_ns;
 }
 
-/* Query the skipped peers, because the store has made no progress within STORE_TRIAL_MS. The GET continues while the
- * peers are queried, so a slow store gets no second request. Read-ahead and loads may only be queued. */
+/* Runs STORE_TRIAL_MS after slow peers were skipped. If a reader waits and the store has made no progress, query those
+ * peers after all. The GET continues meanwhile, so a slow store gets no second request. Read-ahead and loads do not
+ * count, since they may just be queued. */
 static void on_trial_timeout(struct loop_timer *timer)
 {
     struct flight *f = container_of(timer, struct flight, trial);
@@ -330,8 +333,8 @@ static struct flight *flight_get(struct worker_fill *f, const struct fill_wait *
     return n;
 }
 
-/* Respond to a patient request whose fetch advances. Its deadline counts from the last progress, but only the requester
- * can move it. The fetches continue. */
+/* End a BLOCK_PATIENT request with -CV_STORE_WORKS if its fetch has made progress. The requester then retries with a
+ * later deadline, which only it can set. The fetches continue. */
 static void check_progress(struct loop_timer *timer)
 {
     struct fill_wait *w = container_of(timer, struct fill_wait, poll_timer);
@@ -357,7 +360,9 @@ static void want(struct loop_job *job)
         fill_wait_end(w, -CV_STOPPING);
         return;
     }
-    if (w->since_ns) { /* a reader may have begun the fetch before the block was written */
+    /* Only report progress. Check the clean version too, since a reader may have begun the fetch before the block was
+     * written. */
+    if (w->since_ns) {
         const bool advances = progress_of(f, w->block, w->block.version) > w->since_ns ||
                               progress_of(f, w->block, w->block.base_version) > w->since_ns;
         return fill_wait_end(w, advances ? -CV_STORE_WORKS : 0);
@@ -378,7 +383,9 @@ static void want(struct loop_job *job)
             flight_free_when_idle(n);
         return;
     }
-    /* We stand in for an owner that has failed, or the maps differ. Our own copy may come through the requester. */
+    /* Refuse a worker that regards us as the owner while we copy the block from another worker. Our copy may come
+     * through the requester, so both would wait for each other. This happens when the owner has failed, or the maps
+     * differ. */
     if (w->as_owner && block_sources_may_wait(&n->sources))
         return fill_wait_end(w, -CV_NO_SPACE);
     if (w->left & n->taken)
@@ -388,7 +395,7 @@ static void want(struct loop_job *job)
         loop_timer_start(f->loop, &w->poll_timer, w->began_ns / 2 + w->deadline_ns / 2);
     if (!w->guess && !w->load && !w->purpose)
         fill_prefetch_wanted(f->prefetch, &w->block, w->chunks);
-    hurry(n, w);
+    raise_priority(n, w);
     if (n->known)
         flight_advance_soon(n);
     else

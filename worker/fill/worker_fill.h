@@ -13,30 +13,33 @@
 
 struct worker_fill;
 
-/* A request that waits for chunks to be fetched (a wait). Zero it before its first use. */
+/* A request that waits for chunks to be fetched. Zero it before its first use. */
 struct fill_wait {
     struct rec_block block;
     uint64_t chunks; /* the wanted chunks: bit c stands for chunk c */
     bool ahead;      /* read-ahead: the chunks are fetched after those that readers need */
-    bool guess;      /* a prefetch of a file that nobody has requested; it ends at once if the block is being fetched */
-    bool random;     /* the request has the flag BLOCK_RANDOM */
+    /* A speculative prefetch of a file that nobody has requested; it ends at once if the block is being fetched. */
+    bool guess;
+    bool random;           /* a small random read, which need not wait for its whole chunk (BLOCK_RANDOM) */
     uint32_t range_chunks; /* with `ahead`: the most chunks in one range; 0: no limit */
     bool pin;              /* pin the fetched chunks */
     bool load;             /* a job's fetch, which waits while other fetches take half of the cache */
-    bool host_copy;        /* the request has the flag BLOCK_HOST_COPY */
-    bool as_owner;         /* another worker takes this one for the block's owner */
-    bool check_only;       /* the request has the flag BLOCK_CHECK_ONLY */
-    bool patient;          /* the request has the flag BLOCK_PATIENT */
-    bool takes_copy;       /* the request reads all of a clean block, and accepts `copy` */
-    uint32_t purpose;      /* BLOCK_LOAD, BLOCK_PIN: passed on to a peer, only for cv why */
+    bool host_copy;        /* fetch a copy of another worker's block for this host (BLOCK_HOST_COPY) */
+    bool as_owner;         /* the requester is a worker that regards this one as the block's owner */
+    bool check_only;       /* an open that only needs the store's object checked (BLOCK_CHECK_ONLY) */
+    bool patient;          /* the requester accepts -CV_STORE_WORKS during a long fetch, and retries (BLOCK_PATIENT) */
+    bool takes_copy;       /* the request reads a whole clean block, and accepts its bytes in `copy` */
+    uint32_t purpose;      /* BLOCK_LOAD or BLOCK_PIN, which is passed on to a peer only so that cv why can show it */
     uint8_t tiers;         /* the set of tiers that a load wants */
     uint64_t deadline_ns;  /* the request's deadline */
     uint64_t since_ns;     /* not 0: only check whether a fetch of the block has advanced since then */
-    /* With `into`, nothing is cached: only n bytes of the block from offset are fetched, into this memory. */
+    /* If `into` is set, nothing is cached. Only n bytes of the block, from `offset` on, are fetched into this
+     * buffer. */
     uint8_t *into;
     uint32_t offset, n;
-    bool is_silent;     /* with `into`: do not notify the master if the object has changed */
-    bool check;         /* only check that we may list and read block.attachment's store; into gets the reason */
+    bool is_silent; /* with `into`: do not notify the master if the object has changed */
+    /* Fetch nothing: test that we may list and read the store of block.attachment; `into` gets the error's text. */
+    bool check;
     bool check_writing; /* with `check`: also check that we may write to the store */
     bool or_peers;      /* with `into`: other workers may supply the bytes. After -EAGAIN, retry without `random` */
 
@@ -49,8 +52,9 @@ struct fill_wait {
     int result;
     struct hops *hops; /* timings of the waiting request; may be NULL */
     uint64_t fetched;  /* bytes that this worker fetched from the under file system for the request */
-    uint64_t missed;   /* bytes that any worker fetched from the under file system, and that no other request counts */
-    uint64_t peer;     /* a worker that supplied some chunks; 0: none */
+    /* Bytes that any worker fetched from the under file system for this request; a byte counts for only one request. */
+    uint64_t missed;
+    uint64_t peer; /* a worker that supplied some chunks; 0: none */
     /* If not NULL: a copy of the block, which is not readable from the store yet. The caller frees it with
      * rpc_buffer_free(). */
     uint8_t *copy;

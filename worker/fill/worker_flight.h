@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The structures that the files of worker_fill.h share:
+ * Declares the state of a worker's fetches after cache misses, for the files that implement worker_fill.h:
  *
- *      flight   one version of one block of which something is wanted: waiting requests, chunks being fetched
- *      run      a stretch of up to fill_range_bytes of it: one fill of the store, from one source
+ *      flight   all fetching of one version of one block: the waiting requests, and the chunks being fetched
+ *      run      the fetch of one range of that block into the cache: up to fill_range_bytes, from one source
  *      direct   a range fetched into memory for one request, not cached
  *
  *      want ──► flight ──sources, origin──► runs queued ──slot──► begin ──► get ──pieces──► write, CRCs ──► end
@@ -40,13 +40,15 @@ struct flight {
     uint64_t taken;         /* the chunks that the range fetches cover */
     uint64_t progress_ns;   /* the last progress of the range fetches that have ended */
     uint32_t active;        /* the number of range fetches that have started */
-    bool requesting, known; /* whether the object's location (origin) is being requested, and is known */
-    bool going;             /* the job `go` is posted */
+    bool requesting, known; /* requesting: the master is being asked for the block's object; known: `origin` has it */
+    bool going;             /* the job `go`, which advances this block's fetches, is posted */
     uint32_t holds;         /* callers that still use this struct */
     struct block_sources sources;
     struct loop_timer trial; /* limits the wait for the store while slow peers are skipped */
     struct loop_job go;
-    bool early; /* a get of a changed object fails before its first byte, so chunks may be checksummed as they come */
+    /* The store refuses a GET of a changed object before its first byte. So chunks may become readable before the GET
+     * has ended. */
+    bool early;
     struct origin_wait origin_wait;
     struct origin origin; /* this struct owns origin.key */
 };
@@ -68,12 +70,13 @@ struct run {
     struct fetch fetch;
     struct list of_flight;
     struct worker_fill *all;
-    struct flight *flight;          /* NULL: the fetch is detached from its block, and waits only for its disk */
-    void (*left)(struct flight *f); /* called when other fetches may take these chunks again */
+    /* The block's fetch state; NULL: this range has left it, and only waits for its disk task. */
+    struct flight *flight;
+    void (*left)(struct flight *f); /* called when this range ends, and other fetches may take its chunks again */
     struct rec_block block;
     uint32_t first, count;
     struct run_kind kind;
-    bool grown; /* the object begins with the content of its older versions */
+    bool grown; /* the object has only been appended to, so cached chunks of older versions stay valid */
     struct block_source source;
     uint64_t deadline_ns;
     uint32_t passed; /* readers that have bypassed this fetch and fetched their own bytes */
@@ -82,7 +85,7 @@ struct run {
     /* The state of the transfer from the store or peer. */
     bool getting; /* a GET is running, or the master is being notified of a changed object */
     bool source_failed;
-    bool is_trial;             /* slow peers were skipped before this fetch began */
+    bool is_trial;             /* slow peers were skipped in favour of the store, and are the fallback if it fails */
     bool follows_search;       /* all workers were searched for the block before this fetch began */
     uint64_t requested_ns;     /* when the data was requested; 0: not yet */
     uint32_t at, until;        /* the position and the end of the running GET */
@@ -96,21 +99,21 @@ struct run {
     struct store_get get;
     struct origin_notice notice;
 
-    /* The state of the disk task. While it works, the task owns the fields that follow. */
+    /* The state of the disk task. While `working` is set, that task owns the fields below. */
     bool working, lost_volume;
     struct disk_task task;
     struct worker_route *route;
-    struct block_fill *fill; /* NULL: not begun, or ended */
+    struct block_fill *fill; /* the block store's handle for writing the chunks; NULL: not begun, or ended */
     uint64_t mine;           /* the chunks to fetch; fixed once the fill has begun */
     uint32_t bytes;          /* the block's length at the source; fixed once the fill has begun */
     struct list writing;     /* the pieces that the disk task is writing */
     uint64_t checksumming;   /* the chunks that the disk task is checksumming */
-    struct run *packed_next; /* small files share the task of the first one */
-    bool was_read;           /* the reader has got a copy from memory */
+    struct run *packed_next; /* the next small file that the same disk task stores (run_pack.c) */
+    bool was_read;           /* the reader has got the bytes from memory, before they were stored */
 };
 
-/* Maps an error of the block store to -CV_NO_SPACE, so that the data is served without the cache. A disk may fail with
- * any error. */
+/* Maps a disk's failure or shortage to -CV_NO_SPACE, so that the data is served without the cache. Once the block store
+ * has failed, every error counts as such. */
 static inline int run_store_error(const struct run *r, int e)
 {
     bool refused = e == -ENOSPC || e == -EFBIG || e == -EIO || e == -CV_STOPPING || disk_error_is_shortage(e) ||
@@ -129,13 +132,13 @@ struct worker_fill {
     struct worker_origins *origins;
     struct fill_prefetch *prefetch;
     struct flight *flights[FLIGHT_BUCKETS];
-    uint32_t flight_count, fetch_count; /* fetch_count counts both cached (run) and uncached (direct) fetches */
+    uint32_t flight_count, fetch_count; /* blocks that are being fetched; range fetches, both cached and uncached */
     struct fetch_queue queue;
     struct recent_blocks scattered; /* blocks of which random readers have fetched bytes */
-    struct packing {                /* small files that have arrived, and wait for each other */
+    struct packing {                /* downloaded small files that wait to be stored as one group (run_pack.c) */
         struct run *runs[BLOCK_PACK_MAX];
         unsigned count;
-        uint64_t streak, last_ns; /* files that have followed each other closely; when the last one came */
+        uint64_t streak, last_ns; /* how many files have arrived in quick succession; when the last one came */
         struct loop_timer timer;
         void (*done)(struct disk_task *task, int result);
         void (*stuck)(struct disk_task *task);
@@ -148,28 +151,32 @@ struct worker_fill {
 /* --- worker_run.c, worker_direct.c. Errors: -ENOMEM --- */
 int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind kind, uint64_t deadline_ns,
             void (*left)(struct flight *f));
-/* Returns when the range fetch's bytes last came, or the queue before it last moved; 0: never. */
+/* Returns when the range fetch last received bytes; 0: never. While it is still queued, returns when its store last
+ * responded to any request. */
 uint64_t run_progress_ns(const struct run *r);
-/* End the range fetch soon if slow peers were skipped for its store and a peer has its next chunk. New fetches then
+/* Cancel the GET of a range fetch that has skipped slow peers, if one of the peers has its next chunk. New fetches then
  * take over. */
 void run_yield(struct run *r);
-/* Maps the error of a GET for the waiting clients. After -CV_DEADLINE they retry, until their own deadline. They would
- * take the store's -CV_UNREACHABLE for a fault of this worker. */
+/* Maps the error of a GET to the one that waiting clients get. A transient failure becomes -CV_DEADLINE, after which
+ * they retry until their own deadline. They would mistake the store's -CV_UNREACHABLE for a fault of this worker. */
 int run_error_of(const struct ufs_op *op, int error);
 void direct_add(struct worker_fill *f, struct fill_wait *w);
 
 /* --- run_pack.c --- */
-/* Write and checksum a small file whose only piece is in r->writing. done gets each run's own task, and stuck the first
- * of a group. All runs pass the same two. */
+/* Store a fetched small file together with others. r->writing has its bytes, in one buffer. done() runs for each file's
+ * own task. If the disk hangs, stuck() runs once, for the group's first task. All callers must pass the same two
+ * functions. */
 void run_pack(struct run *r, void (*done)(struct disk_task *, int), void (*stuck)(struct disk_task *));
 
 /* --- fill_waits.c --- */
-/* flight_settle(): these chunks are readable, so the requests that wait for no others continue. */
+/* What fetching some chunks has cost. flight_settle() reports that these chunks are readable: it adds the cost to the
+ * requests that wait for them, and completes those that need no others. */
 struct fill_cost {
     uint64_t fetched, missed, peer; /* as in struct fill_wait */
 };
 void flight_settle(struct flight *f, uint64_t chunks, struct fill_cost cost);
-/* Complete a waiting request, and keep fetching its chunks as read-ahead. Without memory the request keeps waiting. */
+/* Complete a waiting request early with `result`, and keep fetching its chunks as read-ahead. If memory is short, the
+ * request keeps waiting. */
 void flight_release(struct flight *f, struct fill_wait *w, int result, uint64_t missed);
 /* Fail all requests that wait for any of these chunks with the error. */
 void flight_fail(struct flight *f, uint64_t chunks, int error);

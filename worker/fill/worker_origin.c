@@ -2,9 +2,9 @@
 /*
  * Requests from the master which object has an inode's content, caches the responses, and reports changed objects.
  *
- * Nobody may read a mix of two objects. S3 refuses a range of another object before its first byte. A directory tells
- * only at the end which file was read, so its chunks become readable when the range is complete. If the object has
- * changed, the master gets origin_changed and looks the name up again. Only then does the reader get
+ * Nobody may read a mix of two objects. S3 refuses a GET of a changed object before its first byte. A store that is a
+ * directory reports only at the end which file was read, so its chunks become readable only when the range is complete.
+ * If the object has changed, the master gets origin_changed and looks the name up again. Only then does the reader get
  * -CV_STALE_IDENTITY.
  */
 #include "worker/fill/worker_origin.h"
@@ -112,7 +112,7 @@ static void on_response(struct worker_call *call, int result, const struct rpc_f
         w->done(w, r, &e->origin); /* done() may request again, which only queues in e->waiting */
     }
     e->requesting = false;
-    for (struct list *l; (l = list_pop_front(&e->waiting));) { /* these requests were added by done() */
+    for (struct list *l; (l = list_pop_front(&e->waiting));) { /* Fail the requests that a done() above has added. */
         struct origin_wait *w = list_entry(l, struct origin_wait, link);
         w->done(w, -CV_BUSY, NULL);
     }

@@ -16,7 +16,7 @@ struct origin {
     uint64_t base_bytes;
     uint32_t attachment;
     struct ufs_identity identity;
-    char object_version[UFS_VERSION_SIZE]; /* for ufs_op.version */
+    char object_version[UFS_VERSION_SIZE]; /* the store's version id of the object, for ufs_op.version */
     struct rec_twin twins[TWINS_MAX];
     uint32_t twin_count;
     char *key; /* zero-terminated; a callback only borrows it */
@@ -46,7 +46,7 @@ struct origin_notice {
     /* For the reader: -CV_STALE_IDENTITY; -CV_BUSY write-back has only moved the content; -CV_STALE_EPOCH the file was
      * truncated and uploaded after the reader got its layout. */
     int result;
-    uint64_t end; /* the end of the requested bytes; the caller sets it */
+    uint64_t end; /* the offset in the object at which the requested bytes end; the caller sets it */
     /* The following fields are private to the implementation. */
     struct worker_call call;
     struct worker_origins *all;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fetches one range of a block (a run, see worker_flight.h): begin (disk thread), GETs of what the store does not have
- * or a pull from a peer, writing and checksumming of chunks (disk thread, beside the GET), end (disk thread). A store
- * that reports only after the last byte which object it was (file://) has its chunks checksummed only then, so nobody
- * reads a mix of two objects.
+ * Fetches one range of a block into the worker's cache. Such a fetch is called a *run* (worker_flight.h). A disk thread
+ * begins the fill. Then GETs, or reads from a peer, bring the chunks that the cache lacks. A disk thread writes and
+ * checksums them as they arrive, and ends the fill. A store that reports only after the last byte which object it was
+ * (file://) has its chunks checksummed only then, so nobody reads a mix of two objects.
  *
- * For a small file, the changes of thread cost more than its bytes. So it begins on the loop if the store knows that it is absent, and
- * run_pack.c writes it.
+ * For a small file, switching threads costs more than handling its bytes. So its fill begins on the loop if the block
+ * store knows that it is absent, and run_pack.c writes it.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -22,8 +22,8 @@
 #include "worker/fill/worker_flight.h"
 #include "attachment/object_growth.h"
 
-/* A range that is sent late, behind others, still gets this long for its response. Otherwise its reader would retry,
- * and a slow store would start over each time. This is half of the time that a reader has. */
+/* A GET that was sent late continues past its deadline until it has been silent for this long. Otherwise its reader
+ * would retry, and a slow store would start over each time. This is half of a reader's timeout. */
 #define RESPONSE_MS 15000
 #define PULL_MS     2000 /* a fetch from a peer gets at least this long */
 
@@ -41,9 +41,9 @@ uint64_t run_progress_ns(const struct run *r)
     return u ? ufs_last_contact_ns(u) : max((uint64_t)r->watch.progress_ns, r->pull.progress_ns);
 }
 
-/* Returns whether the fetch makes progress. A range that has come in part is resumed, even after its deadline. A new
- * one would begin its chunk again. */
-static bool advances(struct ufs_watch *watch)
+/* Returns whether the fetch has received bytes recently. An interrupted GET is then resumed, even after its deadline,
+ * because a new fetch would download its partial chunk again. */
+static bool is_making_progress(struct ufs_watch *watch)
 {
     return watch->progress_ns && clock_ns() < watch->progress_ns + RESPONSE_MS * NS_PER_MS * 2;
 }
@@ -62,7 +62,8 @@ static bool is_host_copy(const struct run *r)
     return r->kind.host_copy && !r->block.epoch;
 }
 
-/* Choose the volume for the fetch. This runs in the shared queue, since its calls may reach any volume. */
+/* Choose the volume for the fetch, and keep the host copies within their limit. This runs in the disk queue that all
+ * volumes share, since its calls may reach any volume. */
 static int find_place(struct run *r)
 {
     const struct worker_core *core = r->all->o.core;
@@ -135,8 +136,8 @@ static int write_work(struct disk_task *task)
 
 /* ---- the end ---- */
 
-/* Release the fetch's slot and its chunks. If its volume has failed, the requests keep waiting, and new fetches start
- * in another volume. */
+/* Detach the range fetch from its block, and release its slot in the queue. After an error, the requests for its
+ * missing chunks fail. But if its volume has failed, they keep waiting, and new fetches start in another volume. */
 static void leave_flight(struct run *r)
 {
     struct flight *f = take(r->flight);
@@ -169,7 +170,7 @@ static void run_free(struct run *r)
 
 /* ---- the disk ---- */
 
-/* Fail the range fetch. Nothing more is written or checksummed. */
+/* Fail the range fetch, cancel its transfer, and discard the data that is not written yet. */
 static void abandon(struct run *r, int error)
 {
     run_fail(r, error);
@@ -213,7 +214,7 @@ static uint32_t chunk_bytes(uint32_t length, uint64_t chunks)
     return sum;
 }
 
-static void written(struct disk_task *task, int result)
+static void on_written(struct disk_task *task, int result)
 {
     struct run *r = container_of(task, struct run, task);
     const uint64_t fetched = r->source.worker || r->was_read ? 0 : chunk_bytes(r->bytes, r->checksumming);
@@ -235,15 +236,15 @@ static void write_some(struct run *r)
     r->checksumming = r->got & ~r->checksummed;
     if (r->checksumming && !r->getting && !r->result && !r->source.worker && block_fill_is_packed(r->fill) &&
         !list_empty(&r->writing) && list_entry(r->writing.next, struct ufs_piece, link)->n == r->bytes)
-        run_pack(r, written, on_stuck);
+        run_pack(r, on_written, on_stuck);
     else
-        start_work(r, write_work, written);
+        start_work(r, write_work, on_written);
 }
 
-/* ---- getting ---- */
+/* ---- downloading from the store ---- */
 
-/* Complete the open that began this fetch, once the store has accepted the object's identity. The open needs no more,
- * and its reader may want the footer. */
+/* If a client's open began this fetch, complete the open now that a distant store has begun to send the expected
+ * object. The open needs only that check, and its reader may want the file's footer and not this chunk. */
 static void release_open(struct run *r)
 {
     struct flight *f = r->flight;
@@ -274,7 +275,8 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
     const uint32_t whole = r->at == r->until ? r->at + BLOCK_CHUNK_BYTES - 1 : r->at;
     for (uint64_t c = piece->at / BLOCK_CHUNK_BYTES; r->flight->early && c < whole / BLOCK_CHUNK_BYTES; c++)
         r->got |= 1ull << c;
-    /* Otherwise a single disk task writes the rest. */
+    /* Do not start writing for the last bytes of a small file, or of a store that checks the object only at the end.
+     * on_get_done() then has one disk task write the rest. */
     if ((r->flight->early && r->bytes > BLOCK_PACKED_MAX) || r->at < r->until)
         run_advance(r);
     return 0;
@@ -288,7 +290,9 @@ static void on_change_reported(struct origin_notice *t)
     run_advance(r);
 }
 
-/* The store has lost the bytes. Returns whether the fetch continues, to search all workers for a frozen block. */
+/* Call it when the store's object has changed or is gone. If the attachment is frozen, another worker may still have
+ * the block. Returns whether the fetch continues with a search of all workers. If a complete search has already failed,
+ * reports the block as lost. */
 static bool searches_elsewhere(struct run *r)
 {
     struct flight *f = r->flight;
@@ -301,7 +305,7 @@ static bool searches_elsewhere(struct run *r)
     return r->source_failed = !r->follows_search;
 }
 
-/* The store has failed. Returns whether the fetch continues, to query the peers that it has skipped. */
+/* Call it when the store has failed. Returns whether the fetch continues with the slow peers that it had skipped. */
 static bool falls_back_to_peers(struct run *r)
 {
     if (r->result < 0 || r->all->stopping)
@@ -356,7 +360,7 @@ static void on_get_done(struct ufs_op *op)
         return run_advance(r);
     if (e < 0)
         run_fail(r, run_error_of(op, e));
-    else if (r->result == 0) /* after a failed write, chunks that came are not on the disk */
+    else if (r->result == 0) /* mark the chunks as complete, unless a failed write has kept them from the disk */
         for (uint32_t c = r->first; c < r->first + r->count; c++)
             if (r->mine >> c & 1 && c * BLOCK_CHUNK_BYTES < r->until)
                 r->got |= 1ull << c;
@@ -386,10 +390,10 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
     uint64_t from = (uint64_t)f->block.index * f->block.block_bytes + r->at;
     store_get_begin(r->all->o.core->outcomes, &r->get, f->origin.attachment, r->fetch.priority == UFS_URGENT);
     ufs_get(u, &r->op, text_of(f->origin.key), &f->origin.identity, from, r->until - r->at, on_piece, on_get_done);
-    fetch_queue_run(&r->all->queue); /* the store may have been opened just now */
+    fetch_queue_run(&r->all->queue); /* opening the store may have raised its limit of fetches */
 }
 
-/* Get the next consecutive chunks that the cache lacks. */
+/* Start a GET for the first stretch of consecutive chunks in `left`, which the cache lacks. */
 static void get_next(struct run *r, uint64_t left)
 {
     uint32_t first = (uint32_t)__builtin_ctzll(left), n = 0;
@@ -401,7 +405,7 @@ static void get_next(struct run *r, uint64_t left)
     worker_attachments_get(r->all->o.attachments, r->flight->origin.attachment, &r->attachment_wait);
 }
 
-/* ---- pulling ---------------------------------------------------------------------------------------------------- */
+/* ---- reading from another worker ---- */
 
 static void on_chunk(struct block_pull *p, struct ufs_piece *piece, uint64_t missed)
 {
@@ -416,15 +420,15 @@ static void on_chunk(struct block_pull *p, struct ufs_piece *piece, uint64_t mis
     run_advance(r);
 }
 
-/* Returns whether a peer's error ends the search for a source. The owner's error from the under file system is final.
- * Otherwise every reader's host would try a store that fails. */
+/* Returns whether a peer's error fails the fetch, with no other source tried. That is so when the block's owner passes
+ * on an error of the under file system. Otherwise every reader's host would try the failing store itself. */
 static bool is_final(const struct run *r, int e)
 {
     return r->source.kind == SOURCE_OWNER && e != -CV_UNREACHABLE && e != -CV_CLOSED && e != -CV_STOPPING &&
            e != -CV_NO_WORKER && e != -CV_BAD_CHECKSUM && e != -CV_BAD_MESSAGE;
 }
 
-static void pulled(struct block_pull *p, int result)
+static void on_pull_ended(struct block_pull *p, int result)
 {
     struct run *r = container_of(p, struct run, pull);
     r->getting = false;
@@ -453,7 +457,7 @@ static void pull(struct run *r, uint64_t left)
         .flags = r->fetch.priority == UFS_AHEAD ? BLOCK_AHEAD : r->kind.purpose,
         .deadline_ns = now + max(r->source.kind == SOURCE_OWNER ? time_ns : time_ns / 2, PULL_MS * NS_PER_MS),
         .arrived = on_chunk,
-        .ended = pulled,
+        .ended = on_pull_ended,
     };
     r->getting = true;
     block_pull_start(&r->pull);
@@ -479,14 +483,14 @@ static void run_advance(struct run *r)
         run_free(r);
 }
 
-static void begun(struct disk_task *task, int result)
+static void on_fill_begun(struct disk_task *task, int result)
 {
     struct run *r = container_of(task, struct run, task);
     r->working = false;
     switch (r->result ?: result) {
     case 0:
     case -EALREADY:
-        r->got = r->checksummed = run_chunks(r) & ~r->mine; /* another fill was faster */
+        r->got = r->checksummed = run_chunks(r) & ~r->mine; /* another fill has already cached these chunks */
         flight_settle(r->flight, r->checksummed, (struct fill_cost){0});
         break;
     case -CV_NO_SPACE:
@@ -506,7 +510,7 @@ static bool begin_on_loop(struct run *r)
     const struct block_shape place = shape_of(r);
     if (!r->route || r->block.epoch || r->first || !worker_route_admits_all(r->route))
         return false;
-    /* No request has loaded the block of a prefetched file. */
+    /* Create the block's state in memory for a prefetched small file, since no request has loaded it. */
     if (r->kind.ahead && place.file_bytes <= BLOCK_PACKED_MAX)
         (void)block_prepare_absent(worker_route_store(r->route), key.inode, key.index);
     r->fill = block_fill_begin_absent(worker_route_store(r->route), &key, &place, flags_of(r));
@@ -522,13 +526,14 @@ static void start(struct fetch *fetch)
         run_fail(r, -CV_STOPPING);
         return run_free(r);
     }
-    /* Otherwise find_place() must admit or trim host copies. */
+    /* Choose the volume on the loop if possible. A fetch that must admit or trim host copies leaves that to
+     * find_place(), which may block. */
     if (!is_host_copy(r) && !host_copies_exceed_share(r->all->o.core->host_copies))
         (void)worker_route_take_in(r->all->o.core->volumes, &r->block, ROUTE_READ, r->kind.tiers, false, &r->route);
     if (begin_on_loop(r))
         run_advance(r);
     else
-        start_work(r, begin_work, begun);
+        start_work(r, begin_work, on_fill_begun);
 }
 
 int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind kind, uint64_t deadline_ns,
@@ -548,7 +553,7 @@ int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind ki
                       .is_trial = f->sources.has_skipped,
                       .follows_search = f->sources.search == SEARCH_DONE,
                       .deadline_ns = deadline_ns,
-                      .watch.is_awaited = advances,
+                      .watch.is_awaited = is_making_progress,
                       .attachment_wait.done = with_ufs};
     r->grown = f->known && !f->block.epoch && f->block.version > 1 && object_grows(text_of(f->origin.object_version));
     r->fetch = (struct fetch){.start = start,
