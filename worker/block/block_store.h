@@ -429,13 +429,16 @@ struct block_export {
  * complete. BLOCKING. Errors: -EOPNOTSUPP the file is a bundle, whose data a write would move away from the reader. */
 int block_export(struct block_store *s, const struct block_read *r, struct block_export *ret);
 
-/* Returns whether a local client should get the descriptor of a clean file now, or whether open files would then
- * displace warm data (block_export.c). evictable: block_store_free_space(). Fast. */
 enum block_export_advice {
     BLOCK_EXPORT_GIVE,
     BLOCK_EXPORT_WITHHOLD, /* the client should read by message */
-    BLOCK_EXPORT_RECALL,   /* it should also close its idle descriptors; call block_export_recalled() when it is told */
+    /* The client gets no descriptor, and should close its idle ones. Call block_export_recalled() when it is told. */
+    BLOCK_EXPORT_RECALL,
 };
+
+/* Advises whether a local client should get the descriptor of a clean file now. Eviction cannot take parts of an open
+ * file, so it might have to evict frequently read data instead (block_export.c). evictable: the result of
+ * block_store_free_space(). Fast. */
 enum block_export_advice block_export_advise(struct block_store *s, uint64_t inode, uint64_t file_bytes,
                                              uint64_t evictable);
 void block_export_recalled(struct block_store *s);

@@ -9,7 +9,7 @@
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_use.h"
 
-#define MOVE_MAX 64 /* entries claimed at a time */
+#define MOVE_MAX 64 /* the most entries that are claimed and committed together */
 
 struct move {
     struct block *block;   /* the clearing thread has claimed and holds this block */
@@ -34,7 +34,8 @@ static bool lives_here(const struct clearing *c, const struct block *b, uint64_t
     return b->exists && b->packed && b->file == c->file && b->entry_offset == offset;
 }
 
-/* Returns the bytes that clearing would copy, as far as memory knows. *ret_warm: the part that is not pinned. */
+/* Returns the bytes of the segment's pinned and warm entries, which an eviction would have to copy. Only blocks in
+ * memory count. *ret_warm: the part that is not pinned. */
 static uint64_t staying_bytes(struct clearing *c, uint64_t *ret_warm)
 {
     uint64_t pinned = 0;
@@ -49,9 +50,9 @@ static uint64_t staying_bytes(struct clearing *c, uint64_t *ret_warm)
     return pinned + *ret_warm;
 }
 
-/* Decide whether the eviction clock's hand takes this segment. Errors: -CV_BUSY the hand passes, because too much would
- * be copied or readers are expected. */
-static int meet_hand(struct clearing *c, enum block_segment_why why)
+/* Decide whether to evict the segment that the eviction clock has reached, and age its entries. Errors: -CV_BUSY the
+ * segment stays, because over 3/4 of it would have to be copied, or an entry still awaits its first reader. */
+static int decide_eviction(struct clearing *c, enum block_segment_why why)
 {
     uint64_t warm;
     bool expects_readers = false;
@@ -76,7 +77,8 @@ static int meet_hand(struct clearing *c, enum block_segment_why why)
     return passes ? -CV_BUSY : 0;
 }
 
-/* Copy an entry to the survivors' segment. Errors: -CV_BAD_CHECKSUM the entry is damaged, and is to be dropped. */
+/* Copy an entry to the segment for entries that survive an eviction. Errors: -CV_BAD_CHECKSUM the entry is damaged, and
+ * must be dropped. */
 static int copy_entry(struct clearing *c, struct move *m, const struct block_entry_head *head, uint64_t offset)
 {
     size_t n = 0;
@@ -126,7 +128,8 @@ static void put_move(struct clearing *c, const struct move *m, const struct bloc
     }
 }
 
-/* Commit the batch, then update the blocks in memory. After an error they stay as they were. */
+/* Commit the batch of copied and dropped entries, and then update their blocks in memory. After an error, the blocks
+ * stay as they were. */
 static int flush_moves(struct clearing *c, int r)
 {
     struct block_store *s = c->s;
@@ -191,7 +194,8 @@ static int clear_entry(struct clearing *c, const struct block_entry_head *head, 
     return c->count == MOVE_MAX ? flush_moves(c, 0) : 0;
 }
 
-/* Copy or drop each entry. A damaged head hides the entries after it, which are then deleted with the segment. */
+/* Copy or drop each entry of the segment. The entries after a damaged entry header cannot be found, and are deleted
+ * with the segment. */
 static int clear_entries(struct clearing *c)
 {
     uint64_t at = sizeof(struct block_segment_head);
@@ -215,7 +219,8 @@ static int clear_entries(struct clearing *c)
     return flush_moves(c, r);
 }
 
-/* Drop the resident blocks that a damaged head has hidden. Then delete the segment itself. */
+/* Delete the segment. First detach the blocks in memory that still point to it, because a damaged entry header has
+ * hidden their entries. */
 static int finish_clearing(struct clearing *c)
 {
     struct block_store *s = c->s;
@@ -241,7 +246,9 @@ static int finish_clearing(struct clearing *c)
     block_file_put_going(s, c->batch, f, c->length);
     block_batch_delete(c->batch, &dead);
     struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
-    if (!block_file_out(s, f)) /* as in block_file_put_going(); the file is claimed */
+    /* A file that clients have open counts as used until they release it. Our claim on the file keeps that state
+     * stable. */
+    if (!block_file_out(s, f))
         block_batch_add(c->batch, &used, -(int64_t)c->length);
     int r = block_store_commit(s, c->batch, true);
     if (r == 0)
@@ -289,7 +296,7 @@ int block_clear_segment(struct block_store *s, uint64_t id, enum block_segment_w
         r = -CV_BUSY;
     pthread_mutex_unlock(&s->lock);
     if (r == 0 && !c->keep_cold)
-        r = meet_hand(c, why);
+        r = decide_eviction(c, why);
     if (r == 0)
         r = clear_entries(c);
     if (r == 0 || r == -ENOENT)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clears a segment: copies the entries that stay to the survivors' segment, and unlinks it. */
+/* Evicts or compacts a segment of small files: copies the entries that stay to another segment, and unlinks it. */
 #pragma once
 
 #include "worker/block/state/block_core.h"
@@ -10,8 +10,8 @@ struct block_freed {
 
 enum block_segment_why {
     BLOCK_SEGMENT_COMPACT, /* compaction removes dead entries, and copies even the cold live ones */
-    BLOCK_SEGMENT_NOT_OUT, /* eviction drops cold entries, but not while clients hold descriptors */
-    BLOCK_SEGMENT_ANY,     /* eviction of any segment, also one that is being appended to */
+    BLOCK_SEGMENT_NOT_OUT, /* evict the cold entries, unless clients have the segment open */
+    BLOCK_SEGMENT_ANY,     /* evict even a segment that clients have open, or that is being appended to */
 };
 
 /* Copy the entries that stay out of a segment, drop the rest, and unlink it. Adds to *freed. evict_lock held, BLOCKING.

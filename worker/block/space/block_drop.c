@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Drops chunks: from memory, then from the index (synced), then from the disk. A pending row shows the next start what
- * was not punched yet.
+ * Removes chunks and blocks from the block store: first from memory, then from the index (synced), then from the disk.
+ * A *pending row* in the index tells the next start after a crash what still has to be punched.
  */
 #include "worker/block/space/block_drop.h"
 
@@ -14,9 +14,9 @@
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_trust.h"
 
-/* Erase a range that could not be punched. The range has no rows any more, so a later write beside it would make its
- * old bytes content again. If they cannot be erased, the store stops, and the pending row has the next open do it.
- * Readers of an exported file notice a hole, but would believe written zeros. */
+/* Erase a range that could not be punched. The index no longer has the range, so a later write beside it would turn its
+ * old bytes into content again. An exported file is never overwritten with zeros: its readers notice a hole, but would
+ * believe zeros. If erasing fails, the store stops, and its next start erases the range. */
 static int erase_otherwise(struct block_store *s, struct block_file *f, uint64_t from, uint64_t to, int refusal)
 {
     pthread_mutex_lock(&s->lock);
@@ -62,7 +62,8 @@ int block_drop_punch(struct block_store *s, struct block_file *f, uint32_t index
     return r;
 }
 
-/* Open the file that a drop will punch, while an error still changes nothing. *ret is in use; NULL: there is nothing to punch. */
+/* Open the block's file before a drop changes anything, so that a failure to open it is harmless. The caller passes
+ * *ret to block_file_unuse(). *ret is NULL if there is nothing to punch. */
 static int use_before_drop(struct block_store *s, struct block *b, bool punch_exported, struct block_file **ret)
 {
     pthread_mutex_lock(&s->lock);
@@ -211,7 +212,7 @@ static int drop_opened(struct block_store *s, struct block *b, uint64_t chunks, 
         pthread_mutex_unlock(&s->lock);
         return block_retire(s, f, b);
     }
-    if (!packed && b->readers) { /* running readers would read zeros; later readers find no chunk */
+    if (!packed && b->readers) { /* a punch would give the running reads zeros */
         pthread_mutex_unlock(&s->lock);
         return -CV_BUSY;
     }
@@ -220,7 +221,8 @@ static int drop_opened(struct block_store *s, struct block *b, uint64_t chunks, 
     f->refs++;
     put_drop(s, batch, b, chunks, last, false);
     if (punch_exported)
-        block_trust_announce(s, b); /* a client with an old layout must not read the hole by its descriptor */
+        /* Make clients open the block again, so that none reads the hole by its descriptor. */
+        block_trust_announce(s, b);
     leave_memory(b, chunks);
     block_count_heat(s, b);
     if (last) {
@@ -285,7 +287,7 @@ static int drop_all_opened(struct block_store *s, struct block *b)
         f->refs++;
     if (b->exists)
         put_drop(s, batch, b, chunks, true, true);
-    block_trust_announce(s, b); /* a client with an old layout must not read the hole by its descriptor */
+    block_trust_announce(s, b); /* make clients open the block again, so that none reads the hole by its descriptor */
     leave_memory(b, ~0ull);
     forget_written(b);
     b->exists = b->packed = b->unsaved = b->pinned = false;
@@ -359,8 +361,8 @@ static int check_one_block(struct block_store *s, uint64_t inode)
     return r > 0 ? -EAGAIN : block_store_index_error(s, r);
 }
 
-/* Drop a block together with its file, and unlink the file's names first. A crash then leaves only rows, and the master
- * repeats the removal. Block and file claimed. */
+/* Drop a block together with its file. The file is unlinked first, so a crash leaves only rows in the index, and the
+ * master repeats the removal. The caller has claimed the block and the file. */
 static int drop_with_file(struct block_store *s, struct block *b, struct block_file *f)
 {
     struct block_row_key key = block_key_file(f->key, s->dir.identity.directory_id);
@@ -371,7 +373,8 @@ static int drop_with_file(struct block_store *s, struct block *b, struct block_f
     if (r < 0)
         return r;
     pthread_mutex_lock(&s->lock);
-    f->retired = true; /* a retired file gets no pending row, and stays in the table while it has its row */
+    /* With this flag, put_drop() adds no pending row, and the file stays in memory until its row is deleted. */
+    f->retired = true;
     put_forgotten(s, batch, b);
     pthread_mutex_unlock(&s->lock);
     block_batch_delete(batch, &key);

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The hand of the eviction clock. It goes round all backing files in order of inode and block, then all segments, and
- * again. It reads the order from the index, so it needs nothing in memory and continues where it was after a restart.
- * The policy is in block_evict.h. One thread at a time (evict_lock). It never waits for a claimed block, because a
- * thread that evicts to make space has claims of its own.
+ * Evicts cached data with the clock algorithm. The clock's position, its *hand*, goes round all backing files in order
+ * of inode and block, then all segments, and again. It reads the order from the index, so it needs nothing in memory
+ * and continues where it was after a restart. The policy is in block_evict.h. Only one thread evicts at a time
+ * (evict_lock). It never waits for a claimed block, because a thread that evicts to make space has claims of its own.
  *
- * The hand goes round all blocks, and then all segments. In a loop (block_evict.h), it cools only 3 % of the store for
- * the chunks that pass through.
+ * During repeated scans of more data than fits (a *loop*), the hand cools only 3 % of the store for the chunks that
+ * pass through.
  */
 #include "worker/block/space/block_hand.h"
 
@@ -24,8 +24,8 @@
 #include "worker/block/state/block_use.h"
 
 #define BATCH_FILES 32 /* whole files that share one synced batch */
-#define BATCH_STEPS 64 /* steps after which the batch is committed, since users of its files wait */
-#define POLL_MS     2  /* a thread that waits for a long eviction polls whether there is space */
+#define BATCH_STEPS 64 /* commit the batch after this many steps of the clock, because users of its files are waiting */
+#define POLL_MS     2  /* while another thread evicts, check at this interval whether there is enough space */
 #define POLL_MAX_MS 64 /* the polling interval grows up to this limit */
 
 struct pass {
@@ -33,7 +33,7 @@ struct pass {
     uint64_t counted;  /* the part of freed.now that store.cooling has counted */
     uint64_t waiting;  /* bytes of the files in the batch */
     uint32_t held_for; /* steps since the first file joined the batch */
-    uint32_t rounds;   /* how often the clock's hand has wrapped since something was freed */
+    uint32_t rounds;   /* rounds of the clock since something was last freed */
     bool hard;         /* last resort: also evict files that clients have open, and clean chunks of written blocks */
     bool lowered;      /* in this round of the eviction clock, some data has come closer to eviction */
     bool in_use;       /* in this round of the eviction clock, some clean data has stayed */
@@ -65,7 +65,8 @@ static int flush(struct block_store *s, struct pass *p)
     return r;
 }
 
-/* Age a block that the eviction clock passes. Returns those of the chunks that are cold. Lock held. */
+/* Age a block that the eviction clock passes. Returns the chunks of the mask that were cold, and so may be evicted.
+ * Lock held. */
 static uint64_t cool_block(struct block_store *s, struct pass *p, struct block *b, uint64_t chunks)
 {
     uint64_t cold = block_heat_cold(&b->heat, chunks), clean = block_clean_chunks(b);
@@ -87,7 +88,8 @@ static void cool_file(struct block_store *s, struct pass *p, struct block_file *
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Returns 1 if the file is evicted with the batch, and 0 if it stays. */
+/* Add the whole file to the batch of evictions if all its data is cold and unused. Returns 1 if it was added, 0 if it
+ * stays, or an error. */
 static int retire_cold(struct block_store *s, struct pass *p, struct block_file *f)
 {
     int r = block_retire_prepare(s, f, NULL, true, p->batch, &p->files[p->count]);
@@ -139,7 +141,8 @@ static int drop_cold(struct block_store *s, struct pass *p, uint64_t inode, uint
 
 /* ---- the round ---- */
 
-/* Find up to two block rows of a file from index on: *ret_count of them. *ret_first is the first row. */
+/* Find the file's next two blocks from `index` on. *ret_count: how many there are; ret_index: their indexes;
+ * *ret_first: the row of the first. */
 static int next_blocks(struct block_store *s, uint64_t inode, uint32_t index, uint32_t ret_index[2], int *ret_count,
                        struct block_row_block *ret_first)
 {
@@ -156,15 +159,15 @@ static int next_blocks(struct block_store *s, uint64_t inode, uint32_t index, ui
     return r < 0 ? r : 0;
 }
 
-/* Returns whether eviction may still spare prefetched or old data. That ends after several rounds that freed
- * nothing. */
+/* Returns whether eviction may still spare cold data that the policy expects to be read (block_use.h). That ends after
+ * several rounds that freed nothing. */
 static bool may_keep(const struct pass *p)
 {
     return !p->hard && p->rounds < BLOCK_ROUNDS_MAX / 2;
 }
 
-static bool keeps(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index,
-                  const struct block_row_block *row)
+static bool spares_block(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index,
+                         const struct block_row_block *row)
 {
     const bool evictable = row->file_id && row->block_version == row->base_version && !(row->flags & BLOCK_FLAG_PINNED);
     if (!may_keep(p))
@@ -179,8 +182,9 @@ static bool keeps(struct block_store *s, struct pass *p, uint64_t inode, uint32_
     return kept;
 }
 
-/* Visit the file of this inode, at hand_index. Files that clients have open are evicted whole or not at all. They go
- * last, since their space is free only after the descriptors are closed. */
+/* Evict or age the inode's next block from s->hand_index on, or its whole file, and advance the clock. A file that
+ * clients have open is evicted whole or not at all. Such files go last, since their space is free only after the
+ * descriptors are closed. */
 static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
 {
     struct block_file *f;
@@ -191,12 +195,13 @@ static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
         r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f);
     if (r < 0)
         return r;
-    /* These flags only choose the method. Retiring and dropping check them again. */
+    /* These flags may change after the unlock. That is safe: they only choose the method, and each method checks them
+     * again. */
     pthread_mutex_lock(&s->lock);
     const bool exported = block_file_exported(s, f), out = block_file_out(s, f);
     pthread_mutex_unlock(&s->lock);
     bool more = false;
-    if (f->exists && count > 0 && keeps(s, p, inode, index[0], &row)) {
+    if (f->exists && count > 0 && spares_block(s, p, inode, index[0], &row)) {
         more = !exported;
     } else if (f->exists && exported) {
         r = p->hard || !out ? retire_cold(s, p, f) : 0;
@@ -216,7 +221,7 @@ static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
     return r < 0 ? r : 0;
 }
 
-/* Visit the next backing file. Returns 0 if there is none. */
+/* Move the eviction clock one step through the backing files. Returns 1, or 0 if no file is left in this round. */
 static int step_files(struct block_store *s, struct pass *p)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_FILE), key;
@@ -236,7 +241,7 @@ static int step_files(struct block_store *s, struct pass *p)
     return r < 0 ? r : 1;
 }
 
-/* Note that a segment stays. */
+/* Record in p that the eviction clock has passed a segment without evicting it, and whether it has clean data. */
 static int pass_segment(struct block_store *s, struct pass *p, uint64_t id)
 {
     struct block_file *f;
@@ -246,13 +251,13 @@ static int pass_segment(struct block_store *s, struct pass *p, uint64_t id)
     pthread_mutex_lock(&s->lock);
     list_for_each (e, &f->blocks)
         p->in_use |= block_clean_chunks(list_entry(e, struct block, of_file)) != 0;
-    p->lowered |= p->in_use; /* an estimate: only meet_hand() knows whether data was aged */
+    p->lowered |= p->in_use; /* assume that its data has aged; only block_clear.c knows */
     block_file_unhold_locked(s, f);
     pthread_mutex_unlock(&s->lock);
     return 0;
 }
 
-static bool keeps_segment(struct block_store *s, struct pass *p, uint64_t id, const struct block_row_segment *row)
+static bool spares_segment(struct block_store *s, struct pass *p, uint64_t id, const struct block_row_segment *row)
 {
     pthread_mutex_lock(&s->lock);
     const bool kept = may_keep(p) && row->closed && block_use_keeps_old(s, id, row->bytes);
@@ -280,7 +285,7 @@ static int step_segments(struct block_store *s, struct pass *p)
     struct block_row_segment row;
     s->hand_segment = id + 1;
     r = block_iter_row(i, &row, sizeof(row));
-    if (r < 0 || keeps_segment(s, p, id, &row))
+    if (r < 0 || spares_segment(s, p, id, &row))
         return r < 0 ? r : 1;
     r = block_clear_segment(s, id, p->hard ? BLOCK_SEGMENT_ANY : BLOCK_SEGMENT_NOT_OUT, &p->freed);
     if (r == -CV_BUSY)
@@ -298,7 +303,8 @@ static void count_freed(struct block_store *s, struct pass *p)
 static void begin_round(struct pass *p)
 {
     p->rounds++;
-    p->over = (p->rounds > 1 && !p->lowered) || p->rounds == BLOCK_ROUNDS_MAX; /* the first round was partial */
+    /* The first round was partial, so it proves nothing. */
+    p->over = (p->rounds > 1 && !p->lowered) || p->rounds == BLOCK_ROUNDS_MAX;
     if (!p->over)
         p->lowered = p->in_use = false;
 }
@@ -327,8 +333,9 @@ static uint64_t freed_with(const struct pass *p, uint64_t more)
     return p->freed.now + more + (p->hard ? p->freed.later : 0);
 }
 
-/* Evict until at least `bytes` are free, now or later, or the hand went round in vain. With hard it evicts all clean
- * data in the end, and p->in_use says whether some stayed. evict_lock held. */
+/* Run the eviction clock until at least `bytes` are freed, or further rounds would free nothing. With `hard`, it then
+ * evicts all clean data that it can, and also counts space that is free only when clients close their files. p->in_use
+ * says whether clean data stayed. evict_lock held. */
 static int run_hand(struct block_store *s, uint64_t bytes, bool hard, struct pass *p)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -365,15 +372,16 @@ static int error_after_vain_round(struct block_store *s, const struct pass *p)
     return soon ? -CV_BUSY : -CV_NO_SPACE;
 }
 
-/* Returns whether nothing has changed since the hand last went round in vain. Data in use can become evictable without
- * notice, so -CV_BUSY expires. evict_lock held. */
+/* Returns whether another eviction would fail like the last one, because nothing has changed since. A result of
+ * -CV_BUSY expires, because data in use can become evictable without notice. evict_lock held. */
 static bool is_still_vain(struct block_store *s, uint64_t need, uint64_t clean_news)
 {
     return s->vain && need >= s->vain_bytes && clean_news == s->vain_news &&
            (s->vain == -CV_NO_SPACE || clock_ns() < s->vain_until_ns);
 }
 
-/* Returns how much extra an eviction frees, so that not every fill has to evict. In a loop, free space costs hits. */
+/* Returns how much more than needed an eviction frees, so that not every fill has to evict. The margin is smaller
+ * during repeated scans (a loop), where free space costs hits. */
 static uint64_t margin_of(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
@@ -408,7 +416,8 @@ int block_hand_make_space(struct block_store *s, uint64_t bytes)
         s->vain = vain ? r : 0;
         s->vain_bytes = need;
         s->vain_news = news;
-        /* So that fruitless eviction rounds take at most a fifth of the time. */
+        /* Repeat a -CV_BUSY without evicting for four times the duration of this attempt. So futile evictions take at
+         * most a fifth of the time. */
         s->vain_until_ns = clock_ns() + 4 * (clock_ns() - start);
     }
     pthread_mutex_unlock(&s->evict_lock);

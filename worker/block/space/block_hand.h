@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The hand of the eviction clock. Lock and file claims not held, BLOCKING. */
+/* Evicts cached data from a block store with the clock algorithm, whose position is its *hand*. The functions are
+ * BLOCKING. The caller must not hold the store's lock, or have claimed a file. */
 #pragma once
 
 #include "worker/block/state/block_core.h"

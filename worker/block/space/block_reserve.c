@@ -40,7 +40,7 @@ static void leave_queue(struct block_store *s, struct waiter *w)
     pthread_cond_destroy(&w->first);
 }
 
-/* Newcomers may take what an eviction frees, so this tries several times. */
+/* Evict until the bytes can be reserved. Other threads may take the freed space first, so this tries several times. */
 static int evict_and_reserve(struct block_store *s, uint64_t bytes, enum block_space_for what)
 {
     for (int tries = 0; tries < RESERVE_TRIES; tries++) {
@@ -54,7 +54,8 @@ static int evict_and_reserve(struct block_store *s, uint64_t bytes, enum block_s
     return -CV_BUSY;
 }
 
-/* Returns whether bytes of clean data now fit without taking from the file system's reserve. */
+/* Evict so that `bytes` of clean data fit without using the space that must stay free in the file system
+ * (options.reserve_bytes). Returns whether they fit now. */
 static bool fits_beside_reserve(struct block_store *s, uint64_t bytes)
 {
     struct waiter w;

@@ -11,12 +11,13 @@ static bool may_retire(struct block_store *s, const struct block_file *f, const 
 {
     if (b->pinned || b->lost || b->filling || b->writers || block_dirty(b))
         return false;
-    if (b->readers && !block_file_exported(s, f)) /* the bytes that are being read would no longer be counted */
+    /* Unlinking would stop counting the space of bytes that are still being read. */
+    if (b->readers && !block_file_exported(s, f))
         return false;
     return !only_cold || block_heat_cold(&b->heat, b->present) == b->present;
 }
 
-/* Claim one block of the file, if it may go. */
+/* Claim one block of the file, and add it to x. Errors: -CV_BUSY the block may not be dropped now. */
 static int add_block(struct block_store *s, struct block_retire *x, uint32_t index, bool only_cold)
 {
     struct block *b = x->held && x->held->index == index ? x->held : NULL;
@@ -92,8 +93,9 @@ static void leave_memory(struct block_store *s, struct block *b)
     block_attach(s, b, NULL);
 }
 
-/* Change the batch and memory under one lock, so that every reader is either noticed here or finds nothing. Errors:
- * -CV_BUSY somebody began to read since the blocks were claimed. */
+/* Add the deletion of all claimed blocks to the batch, and remove their data from memory. Both happen under one hold of
+ * the lock, so a reader either is noticed here or finds nothing. Errors: -CV_BUSY somebody began to read since the
+ * blocks were claimed. */
 static int take_blocks(struct block_store *s, struct block_retire *x, bool only_cold, struct block_batch *batch)
 {
     int r = 0;

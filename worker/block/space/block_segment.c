@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A segment stores small clean files one after the other. Its full size is charged when it is begun, and its real
- * length when it is closed. Two segments are open: one for fills, and one for the entries that survive an eviction,
- * which may use the space that is set aside for them.
+ * Appends small cached files to *segments*, files that store them one after the other. An open segment counts as used
+ * space with its full size, and a closed one with its real length. Two segments are open: one for fills, and one for
+ * the entries that survive an eviction, which may use the space that is set aside for them.
  */
 #include "worker/block/space/block_segment.h"
 
@@ -44,7 +44,8 @@ static void add_used(struct block_store *s, struct block_batch *batch, int64_t d
     block_batch_add(batch, &used, delta);
 }
 
-/* Close the segment, and reduce its charge to its real length. Claimed. */
+/* Mark the segment as closed, and reduce its used space from `charged` to its real length. The caller has claimed the
+ * file. */
 static int close_segment(struct block_store *s, struct block_file *f, uint64_t charged, uint64_t length)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -90,7 +91,7 @@ static int begin_segment(struct block_store *s, struct block_file **ret)
         add_used(s, batch, s->options.segment_bytes);
         r = block_store_commit(s, batch, false);
     }
-    if (r < 0) { /* the segment's creating row stays, so the next start unlinks the file */
+    if (r < 0) { /* the BLOCK_ROW_CREATING stays, so the next start unlinks the file */
         f->exists = false;
         block_file_unuse(s, f);
         block_file_unhold(s, f);
@@ -100,7 +101,7 @@ static int begin_segment(struct block_store *s, struct block_file **ret)
     return 0;
 }
 
-/* Close the writer's segment. The caller has set w->rolling. */
+/* Close the segment that w appends to. The caller has set w->rolling, which keeps other appends out. */
 static int leave_segment(struct block_store *s, struct block_seg_writer *w)
 {
     pthread_mutex_lock(&s->lock);
@@ -118,7 +119,8 @@ static int leave_segment(struct block_store *s, struct block_seg_writer *w)
     return r;
 }
 
-/* Give the writer a new segment, because it has none or a full one. The caller has set w->rolling. */
+/* Give w a new segment to append to, because it has none or a full one. The caller has set w->rolling, which keeps
+ * other appends out. */
 static int roll(struct block_store *s, struct block_seg_writer *w)
 {
     uint64_t size = s->options.segment_bytes;

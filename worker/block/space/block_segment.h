@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Appends small clean files to segments. */
+/* Appends small cached files to segments, the files of the block store that many of them share. */
 #pragma once
 
 #include "worker/block/state/block_file.h"
@@ -10,9 +10,9 @@ struct block_entry {
     uint32_t offset; /* where the entry was appended in the segment */
 };
 
-/* Append up to BLOCK_PACK_MAX small files; they are written, not synced. Returns how many have fitted into one segment,
- * at least one. Lock not held, BLOCKING. *ret_file is held and safe from eviction. Call block_segment_appended() once
- * the blocks point to their data, or no longer need it. */
+/* Append up to BLOCK_PACK_MAX small files to the segment of w, without a sync. Returns how many fit into one
+ * segment, at least one. Lock not held, BLOCKING. *ret_file is held and safe from eviction. Call
+ * block_segment_appended() once the blocks point to their data, or no longer need it. */
 int block_segment_append(struct block_store *s, struct block_seg_writer *w, struct block_entry *entries, unsigned count,
                          struct block_file **ret_file);
 void block_segment_appended(struct block_store *s, struct block_file *f); /* lock held */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Frees the garbage of bundles: entries whose block was removed or has moved. The batch that ends an entry adds a garbage row. When
- * that is on disk and nobody reads the block, the sweep punches the pages, neighbours together. A bundle is deleted with its last entry.
+ * Frees the unused pages of bundles, the files that small written files share. When an entry is removed or moves, the
+ * same batch adds a *garbage row* to the index. Once that row is on disk and nobody reads the block, the sweep punches
+ * the pages, adjacent ones in one call. A bundle is deleted with its last entry.
  */
 #include "worker/block/space/block_sweep.h"
 
@@ -13,7 +14,7 @@
 /* The sweep's state for one bundle. */
 struct sweep {
     struct block_file *file; /* the bundle, held; NULL: none yet */
-    bool open, full;         /* open: the sweep uses the file; full: the bundle gets no more entries */
+    bool open, full;         /* open: the sweep has opened the file; full: the bundle gets no more entries */
     bool refused;            /* a punch failed, as on a full disk: the rows stay for the next sweep */
     uint32_t from, to;       /* the range that is still to be punched */
     uint64_t bytes, rows;    /* the bytes that the batch frees, and the rows that it deletes */
@@ -28,7 +29,7 @@ void block_sweep_put(struct block_store *s, struct block_batch *batch, uint64_t 
     s->garbage_rows++;
 }
 
-static int enter(struct block_store *s, struct sweep *w, uint64_t bundle)
+static int begin_bundle(struct block_store *s, struct sweep *w, uint64_t bundle)
 {
     int r = block_file_hold(s, BLOCK_FILE_BUNDLE, bundle, &w->file);
     if (r < 0)
@@ -47,8 +48,8 @@ static void punch(struct sweep *w)
         w->refused = true;
 }
 
-/* Returns whether a reader may still use the old entry. That is also true for a claimed block, which may not have moved
- * in memory yet. */
+/* Returns whether a reader may still use the inode's old entry in the bundle. A claimed block counts as read, because
+ * its state in memory may still point to that entry. */
 static bool may_be_read(struct block_store *s, uint64_t inode)
 {
     pthread_mutex_lock(&s->lock);
@@ -66,7 +67,9 @@ static int take_row(struct block_store *s, struct sweep *w, struct block_iter *i
     int r = block_iter_row(i, &row, sizeof(row));
     if (r < 0 || (row.bytes ? may_be_read(s, row.inode) : !w->full))
         return r;
-    if (!row.bytes && w->open) /* a killed worker may have left the bundle unsynced */
+    /* Sync the bundle before deleting the row that marks it as unfinished. A killed worker may have left it
+     * unsynced. */
+    if (!row.bytes && w->open)
         r = block_file_sync_changes(s, w->file);
     if (r == 0 && offset != w->to) {
         punch(w);
@@ -79,8 +82,8 @@ static int take_row(struct block_store *s, struct sweep *w, struct block_iter *i
     return r;
 }
 
-/* Punch the garbage, and then delete its rows. After a crash the rows are still there, and the next sweep repeats
- * it. */
+/* Punch the bundle's unused pages, or unlink it if nothing else is left, and then delete the garbage rows. After a
+ * crash the rows are still there, so the next sweep repeats the work. */
 static int commit(struct block_store *s, struct sweep *w, struct block_batch *batch)
 {
     struct block_row_key used = block_key_u32(BLOCK_ROW_USED, s->dir.identity.directory_id);
@@ -113,7 +116,7 @@ static int commit(struct block_store *s, struct sweep *w, struct block_batch *ba
     return 0;
 }
 
-static int leave(struct block_store *s, struct sweep *w, struct block_batch *batch, int r)
+static int end_bundle(struct block_store *s, struct sweep *w, struct block_batch *batch, int r)
 {
     if (r == 0 && w->rows)
         r = commit(s, w, batch);
@@ -140,16 +143,17 @@ int block_sweep(struct block_store *s)
     int r = batch ? block_iter_new(s->index, &prefix, NULL, &i) : -ENOMEM;
     if (r < 0)
         return r;
-    r = block_store_sync_index(s); /* the iterator sees no later row */
+    /* Sync after creating the iterator, so that every row that it returns is on disk before we punch. */
+    r = block_store_sync_index(s);
     while (r == 0 && (r = block_iter_next(i, &key)) == 1) {
         uint64_t bundle = get_be64(key.p + 1);
-        r = w.file && w.file->key != bundle ? leave(s, &w, batch, 0) : 0;
+        r = w.file && w.file->key != bundle ? end_bundle(s, &w, batch, 0) : 0;
         if (r == 0 && !w.file)
-            r = enter(s, &w, bundle);
+            r = begin_bundle(s, &w, bundle);
         if (r == 0)
             r = take_row(s, &w, i, &key, batch);
     }
-    return leave(s, &w, batch, r);
+    return end_bundle(s, &w, batch, r);
 }
 
 int block_sweep_recover(struct block_store *s)

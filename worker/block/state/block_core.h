@@ -154,11 +154,11 @@ struct block_store {
     /* Bytes of unlinked files that clients have open; negative if a release comes between a file's row and its
      * unlink. */
     int64_t left;
-    uint64_t held_bytes;      /* cold data that eviction could take if clients closed their descriptors */
-    uint64_t recall_at;       /* no descriptors are recalled until stats.filled_bytes reaches this */
-    uint64_t filling;         /* the part of `reserved` that is for clean data */
-    uint64_t left_ns;         /* when `left` last changed */
-    uint64_t wanted;          /* bytes that a write waits for, and that clean data may not take */
+    uint64_t held_bytes; /* rarely read (cold) bytes that eviction could take if clients closed their descriptors */
+    uint64_t recall_at;  /* no client is asked to close descriptors until stats.filled_bytes reaches this */
+    uint64_t filling;    /* the part of `reserved` that is for clean data */
+    uint64_t left_ns;    /* when `left` last changed */
+    uint64_t wanted;     /* bytes that a write waits for, and that clean data may not take */
     uint64_t wanted_until_ns; /* when `wanted` expires */
     uint64_t clean_news;      /* counts the changes that may have made data evictable */
     struct list space_queue;  /* threads that found no space, oldest first; only the first evicts (block_reserve.c) */

@@ -1,19 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The eviction policy: which chunks go first. Pure: no I/O and no lock. The store runs it on its blocks, and
- * block_curve.c on a sample.
+ * Decides which cached chunks a worker evicts first. The code does no I/O and takes no lock. The store runs it on its
+ * blocks, and block_curve.c on a sample.
  *
- * Each chunk counts its readers, up to 3, in two bits. At 0 or 1 it is *cold*: read once, as by a scan. Above that it is *warm*.
- * The *hand* of the eviction clock takes cold chunks. It cools warm ones only while cold ones are less than a tenth of
- * what it meets, so a scan of any length passes through that tenth. The store remembers what it has evicted lately:
- * such a chunk returns at 1, and is warm at its first read. These are the three queues of S3-FIFO (Yang et al., SOSP
- * 2023), without a queue in memory. Chunks of a block that is not in memory count as 0, except in a loop (block_use.h).
+ * Each chunk counts its readers, up to 3, in two bits. At 0 or 1 it is *cold*: read once, as by a scan. Above that it
+ * is *warm*. Eviction visits all blocks in a circle, as in the clock algorithm. Its position, the *hand*, evicts cold
+ * chunks. It *cools* warm ones, by lowering their counts, only while cold ones are less than a tenth of what it meets,
+ * so a scan of any length passes through that tenth. The store remembers what it has evicted lately: such a chunk
+ * *returns* with a count of 1 when it is fetched again, and is warm at its first read. These are the three queues of
+ * S3-FIFO (Yang et al., SOSP 2023), without a queue in memory. Chunks of a block that is not in memory count as 0,
+ * except in a loop (block_use.h).
  *
- * Epochs over more data than the store holds would defeat that: each chunk returns, and displaces one that is needed as soon. So when
- * most fetched chunks are returning ones, the store is in a *loop*, and keeps what it has: all of that becomes warm, since
- * the chunks that were not read again yet are needed soonest. A chunk then returns warm only
- * if there is space, or if it returns early. Space comes from warm blocks that have been idle for longer than chunks
- * take to return, as in LIRS (Jiang and Zhang, SIGMETRICS 2002). Time is counted in evicted data.
+ * Repeated scans of more data than fits, such as epochs of training, would defeat that: each chunk returns, and
+ * displaces one that is needed just as soon. So when most fetched chunks are returning ones, the store is in a *loop*,
+ * and keeps what it has: all of that becomes warm, since the chunks that were not read again yet are needed soonest. A
+ * chunk then returns warm only if there is space, or if it returns early. Space comes from warm blocks that have been
+ * idle for longer than chunks take to return, as in LIRS (Jiang and Zhang, SIGMETRICS 2002). Time is counted in evicted
+ * data.
  */
 #pragma once
 
@@ -24,7 +27,7 @@
 #include "worker/block/block_store.h"
 
 struct block_heat {
-    uint64_t low, high; /* bit c of each: the count of chunk c */
+    uint64_t low, high; /* bit c of `low` and of `high` form the read count of chunk c */
 };
 
 /* Reset the counts of chunks that were fetched or evicted. */
@@ -66,19 +69,19 @@ static inline void block_heat_make_warm(struct block_heat *h, uint64_t chunks)
     h->high |= chunks;
 }
 
-/* Returns the cold ones of these chunks, which the hand would take. */
+/* Returns the chunks of the mask that are cold, and so may be evicted. */
 static inline uint64_t block_heat_cold(const struct block_heat *h, uint64_t chunks)
 {
     return chunks & ~h->high;
 }
 
-/* Returns the chunks whose count is 3: they were read again twice. */
+/* Returns the chunks that have the highest read count, 3. */
 static inline uint64_t block_heat_hot(const struct block_heat *h)
 {
     return h->low & h->high;
 }
 
-/* ---- how much the hand cools ---- */
+/* ---- how much warm data the eviction clock cools ---- */
 
 #define BLOCK_COOLING_ALL  256u
 #define BLOCK_COLD_PERCENT 10u
@@ -88,10 +91,12 @@ struct block_cooling {
     uint64_t warm, cold;
     uint32_t share; /* the share of warm blocks to cool, out of BLOCK_COOLING_ALL */
     uint32_t owed;
-    uint32_t in_vain; /* rounds in a row that freed nothing. Cooled chunks are freed only a round later */
+    /* Consecutive rounds of the clock that freed nothing; cooled chunks are freed only a round later. */
+    uint32_t in_vain;
 };
 
-/* Count warm bytes that the hand passes. Returns whether the hand cools them. */
+/* Count warm bytes that the eviction clock passes. Returns whether it should lower their read counts, which it does for
+ * the fraction c->share of the calls. */
 static inline bool block_cooling_pass(struct block_cooling *c, uint64_t bytes)
 {
     if (!bytes)
@@ -103,17 +108,19 @@ static inline bool block_cooling_pass(struct block_cooling *c, uint64_t bytes)
     return due;
 }
 
-/* ---- loops ---- */
+/* ---- loops: repeated scans of more data than fits ---- */
 
 #define BLOCK_LOOP_COLD_PERCENT 3u
-/* A refetched chunk counts as returning until this many capacities were evicted after it. */
+/* A fetched chunk counts as evicted before (*returning*) until this many times the capacity has been evicted after
+ * it. */
 #define BLOCK_LOOP_CAPACITIES 4u
 
 struct block_loop {
-    double returning; /* share of returning chunks in the last fetches (a sixteenth of the store) */
-    double longest;   /* longest time between two uses of a returning chunk; it decays */
-    uint64_t space;   /* bytes of refetched chunks that may start as warm in this round */
-    bool begun;       /* a loop (see the head of this file) has begun, and has not clearly ended */
+    /* The fraction of recent fetches that brought back evicted chunks; it averages over a sixteenth of the capacity. */
+    double returning;
+    double longest; /* the longest time between two uses of a refetched chunk, in evicted data; it decays */
+    uint64_t space; /* bytes of refetched chunks that may start as warm in this round */
+    bool begun;     /* a loop of repeated scans has begun, and `returning` has not fallen to a tenth since */
 };
 
 static inline bool block_loop_is_on(const struct block_loop *l)
@@ -121,8 +128,9 @@ static inline bool block_loop_is_on(const struct block_loop *l)
     return l->returning > 0.5;
 }
 
-/* Note a fetch of the fraction `part` of the store. away: the time since a returning chunk was last used. Returns
- * whether a loop begins. */
+/* Count a fetch, to detect repeated scans of more data than fits (a loop). part: its size as a fraction of the
+ * capacity. returns: the chunk was evicted recently. away: the time since its last use. Returns whether a loop
+ * begins. */
 static inline bool block_loop_note(struct block_loop *l, double part, bool returns, uint32_t away)
 {
     l->returning += (returns - l->returning) * part / (part + 1.0 / 16);
@@ -143,16 +151,17 @@ static inline bool block_loop_admit(struct block_loop *l, uint64_t bytes, uint32
     return fits || away < l->longest / 8;
 }
 
-/* Lower the read counts of chunks that the eviction clock passes. In a loop the clock cools so few that the next round
- * must be able to take them. */
+/* Lower the read counts of chunks that the eviction clock passes. During repeated scans (a loop), the chunks become
+ * cold at once: the clock then cools so few that the next round must be able to evict them. */
 static inline void block_cooling_apply(const struct block_loop *l, struct block_heat *h, uint64_t chunks)
 {
     (block_loop_is_on(l) ? block_heat_make_cold : block_heat_cool)(h, chunks);
 }
 
-/* Adjust the share of warm blocks to cool, after a round of the eviction clock. The less the hand has freed, the more
- * it cools; in a loop only half of what is missing. In a loop each replacement costs a hit. So small differences change
- * nothing, and after a round that has cooled, the hand waits to see what the next one frees. */
+/* Choose the share of warm blocks to cool in the next round of the eviction clock. The further the last round has
+ * missed its aim of cold data, the more the next one cools. During repeated scans (a loop), each replacement costs a
+ * hit. So the clock then cools only half of what is missing, ignores small misses, and after cooling waits to see what
+ * the next round frees. */
 static inline void block_cooling_round(struct block_cooling *c, struct block_loop *l)
 {
     const bool loops = block_loop_is_on(l);
@@ -176,7 +185,8 @@ static inline uint32_t block_segment_bytes_of(uint64_t capacity)
     return (uint32_t)min(max(capacity / 128, (uint64_t)1 << 20), (uint64_t)64 << 20);
 }
 
-/* The store evicts in the background from high water down to low water. In a loop, each free per cent costs hits. */
+/* Background eviction starts at the high watermark of used bytes, and stops at the low one. During repeated scans (a
+ * loop) both are higher, because all free space then costs hits. */
 static inline uint64_t block_loop_high_water(const struct block_loop *l, uint64_t capacity)
 {
     return capacity / 100 * (block_loop_is_on(l) ? 100 : 96);
@@ -189,9 +199,12 @@ static inline uint64_t block_loop_low_water(const struct block_loop *l, uint64_t
 
 /* ---- what depends on time ---- */
 
-/* The oldest blocks of a loop are as old as block_loop.longest; idle ones are older by this factor. */
+/* During repeated scans, a block in use is read again within block_loop.longest. A block counts as idle when it has
+ * been unused for this many times as long. */
 #define BLOCK_IDLE_FACTOR 1.25
-#define BLOCK_ROUNDS_MAX  8 /* one round is partial, two find no cold chunk, two cool a chunk at 3, the next takes it */
+/* Eviction gives up after this many rounds of the clock that free nothing. It may need six: one is partial, two find no
+ * cold chunk, two cool a chunk from 3 to 1, and the next evicts it. */
+#define BLOCK_ROUNDS_MAX 8
 
 struct block_time {
     uint32_t stamp; /* the time, counted in units of evicted data */
@@ -208,17 +221,19 @@ struct block_ghost {
     uint32_t tag;        /* a hash of inode and block index */
     uint32_t stamp;      /* when the chunks were evicted */
     uint32_t used_stamp; /* when the block was last used */
-    uint32_t read_stamp; /* units that the store had read at the eviction */
+    uint32_t read_stamp; /* how much the store had read by the eviction, in BLOCK_UNIT_BYTES */
     uint64_t chunks;
 };
 
-/* Returns the ghost's chunks, or 0 once `capacities` times the capacity was evicted after them. */
+/* Returns the evicted chunks that g remembers, or 0 once `capacities` times the capacity has been evicted after
+ * them. */
 static inline uint64_t block_ghost_chunks(const struct block_ghost *g, struct block_time t, unsigned capacities)
 {
     return t.stamp - g->stamp <= capacities * (t.capacity / BLOCK_UNIT_BYTES) ? g->chunks : 0;
 }
 
-/* Note a fetch of these chunks. Returns whether a loop begins: the caller must then make all cached chunks warm. */
+/* Set the first read counts of fetched chunks. g remembers the block's last eviction. Returns whether a loop of
+ * repeated scans begins: the caller must then make all cached chunks warm. */
 static inline bool block_heat_fill(struct block_heat *h, struct block_loop *l, struct block_time t,
                                    const struct block_ghost *g, uint64_t chunks, uint64_t bytes)
 {
@@ -233,7 +248,7 @@ static inline bool block_heat_fill(struct block_heat *h, struct block_loop *l, s
     return begins;
 }
 
-/* In a loop, a block that has fallen out of use becomes cold. */
+/* During repeated scans (a loop), make a block cold if the scans no longer read it. */
 static inline void block_heat_cool_if_idle(struct block_heat *h, const struct block_loop *l, struct block_time t,
                                            uint32_t used_stamp)
 {
@@ -241,7 +256,8 @@ static inline void block_heat_cool_if_idle(struct block_heat *h, const struct bl
         block_heat_make_cold(h, UINT64_MAX);
 }
 
-/* Update a block's read counts when the eviction clock passes these chunks. warm_bytes of them stay. */
+/* Update a block's read counts when the eviction clock passes these chunks. warm_bytes: the size of the warm ones,
+ * which are not evicted. */
 static inline void block_heat_pass(struct block_heat *h, struct block_cooling *c, const struct block_loop *l,
                                    struct block_time t, uint32_t used_stamp, uint64_t chunks, uint64_t warm_bytes)
 {

@@ -19,15 +19,18 @@ struct block_file {
     uint64_t named;              /* store.names when the file's newest directory entry was created */
     uint64_t key;                /* inode, or id of a segment or bundle */
     uint64_t id;
-    uint64_t exported;               /* as in struct block_row_file */
-    uint64_t condemned;              /* bytes of dropped chunks, which leave `used` only when the file is unlinked */
-    uint64_t warm_bytes, cold_bytes; /* the evictable data of its blocks in memory */
-    uint64_t held_bytes;             /* the file's part of store.held_bytes */
-    uint32_t growth;                 /* rises by twice the fetched bytes, and falls by those that are read by message */
-    uint32_t refs;                   /* references by blocks and operations */
-    uint32_t users;                  /* threads that use fd */
-    uint32_t writers;                /* those of `users` that write */
-    uint32_t changes, synced;        /* count of possible writes; that count at the last successful sync */
+    uint64_t exported;  /* as in struct block_row_file */
+    uint64_t condemned; /* bytes of dropped chunks, which leave `used` only when the file is unlinked */
+    /* The evictable bytes of the file's blocks in memory: those read repeatedly, and the others (block_evict.h). */
+    uint64_t warm_bytes, cold_bytes;
+    uint64_t held_bytes; /* the file's part of store.held_bytes */
+    /* Above 0 while over half of the file's reads need a fetch. It rises by twice the fetched bytes, and falls by the
+     * bytes that are read by message. */
+    uint32_t growth;
+    uint32_t refs;            /* references by blocks and operations */
+    uint32_t users;           /* threads that use fd */
+    uint32_t writers;         /* those of `users` that write */
+    uint32_t changes, synced; /* count of possible writes; that count at the last successful sync */
     /* `changes` when the last syncfs (block_group.c) began; 0: that sync did not count this file. */
     uint32_t enlisted;
     int fd;           /* -1: not open */

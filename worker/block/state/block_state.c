@@ -35,7 +35,7 @@ void block_note_checked(struct block *b, struct block_file *f)
         list_push_back(&f->trusted, &b->of_trusted);
 }
 
-/* Put these evictable chunks into the sums of the store and of b's file, in place of those that b had there. */
+/* Recompute b's part of the sums of warm and cold bytes, in the store and in b's file. chunks: b's evictable chunks. */
 static void count_chunks(struct block_store *s, struct block *b, uint64_t chunks)
 {
     const uint32_t warm = block_bytes_of(b, chunks & b->heat.high), cold = block_bytes_of(b, chunks) - warm;

@@ -89,7 +89,8 @@ static inline uint32_t block_chunk_charge(const struct block *b, uint32_t chunk)
 }
 uint64_t block_charge(const struct block *b, uint64_t chunks);
 
-/* Estimates the content of these chunks, in bytes. */
+/* Returns the size of these chunks in bytes. It is too high if they include a short last chunk, but never above b's
+ * length. */
 static inline uint32_t block_bytes_of(const struct block *b, uint64_t chunks)
 {
     return min((uint32_t)__builtin_popcountll(chunks) * BLOCK_CHUNK_BYTES, b->length);

@@ -42,8 +42,9 @@ bool block_use_keeps_old(struct block_store *s, uint64_t id, uint64_t bytes);
  * round. Without that, the clock would follow the newest segments, and never return to the old ones. */
 bool block_use_is_beyond_round(const struct block_store *s, uint64_t id);
 
-/* The eviction clock calls this for a clean block that is not in memory, in the file with this id. Returns whether the
- * block waits for the next round, so that older data goes first. evict_lock held too. */
+/* The eviction clock calls this for a clean block that is not in memory, in the file with this id. Returns whether to
+ * spare the block because its file was created during this round, so that older data goes first. evict_lock held
+ * too. */
 bool block_use_keeps_new(struct block_store *s, uint64_t id, uint64_t bytes);
 
 /* Call it when the eviction clock has finished a round. evict_lock held too. */

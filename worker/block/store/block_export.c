@@ -4,10 +4,10 @@
  * Its bytes count as used until the clients have closed their descriptors.
  *
  * So eviction cannot take the cold data of an open file, and a large file that is read once would displace warm data.
- * Cold data *crowds* the store when it takes over half of the space beside the warm data, and leaves less than a quarter
- * of the capacity. A file *grows* while over half of what is read of it must be fetched. If open files crowd the store,
- * the reader of a growing file must close its idle descriptors. A growing file that crowds the store by itself is read
- * by message, so that eviction can follow its reader.
+ * Cold data *crowds* the store when it takes over half of the space that warm data leaves, and less than a quarter of
+ * the capacity remains of that space. A file *grows* while over half of what is read of it must be fetched. If open
+ * files crowd the store, the reader of a growing file must close its idle descriptors. A growing file that crowds the
+ * store by itself is read by message, so that eviction can take the parts that were already read.
  */
 #include "worker/block/store/block_export.h"
 
@@ -19,8 +19,9 @@
 #include "worker/block/state/block_file.h"
 #include "worker/block/state/block_space.h"
 
-#define RECALL_PART                                                                                                    \
-    64u /* this part of the capacity is fetched between two recalls, since another client may hold the files */
+/* Between two recalls of descriptors, 1/RECALL_PART of the capacity must be fetched. A recall may free nothing, because
+ * another client may have the files open. */
+#define RECALL_PART 64u
 
 /* Record the export in the file's row. That needs no sync: the row outlasts this process, and no descriptor outlasts
  * this boot. */
@@ -87,7 +88,8 @@ int block_export(struct block_store *s, const struct block_read *rd, struct bloc
     return r;
 }
 
-/* Returns whether so much cold data crowds the store. Lock held. */
+/* Returns whether cold_bytes in open files would soon force eviction to take warm data. They must exceed half of the
+ * space that warm data leaves, and leave less than a quarter of the capacity in it. Lock held. */
 static bool crowds(const struct block_store *s, uint64_t cold_bytes, uint64_t evictable)
 {
     const uint64_t kept = s->stats.warm_bytes + s->capacity - block_loop_low_water(&s->loop, s->capacity);
@@ -231,8 +233,8 @@ int block_export_release(struct block_store *s, uint64_t file_id)
     }
     if (!gone)
         return r;
-    /* The file may have been unlinked since the first forget_left(), so try again. Its BLOCK_ROW_LEFT is written before
-     * it leaves the table. */
+    /* The file may have been unlinked since the first forget_left(), so try again to free its space. This cannot
+     * miss the file: the index records an unlinked but open file (BLOCK_ROW_LEFT) before its struct leaves memory. */
     r = forget_left(s, file_id);
     return r == -ENOENT ? 0 : r;
 }
