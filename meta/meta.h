@@ -507,7 +507,9 @@ void meta_request_sweep(struct meta_request *q, struct meta_import *what);
  * the delegation and return -CV_OWNED. The daemon runs the request again a moment later. */
 
 enum meta_owner {
-    META_DELEGATIONS_NONE, /* The session has no delegation, or it uses locks, whose timeout then applies. */
+    /* The session has no delegation, or it also uses file locks. Either way it expires after the normal session
+     * timeout, not the special ones for delegations. */
+    META_DELEGATIONS_NONE,
     META_DELEGATIONS_HELD,
     META_DELEGATIONS_RECALLED,
 };

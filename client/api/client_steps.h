@@ -85,9 +85,10 @@ void path_end_as_step(struct path_call *p, int result);
 void path_cancel(struct curvine_request *q); /* on the loop */
 
 /*
- * Runs the steps of CURVINE_PUBLISH (client_publish.c). Only the gateway may call it without an open file. It then
- * publishes the temporary file at path2, or a copy that the bucket makes of version `size` of inode2, with the object's
- * metadata in `value` (MSG publish).
+ * Runs CURVINE_PUBLISH, which gives a complete file its name in one atomic step (client_publish.c). Normally that is
+ * the request's open file. Only the gateway may pass none. Then it is the temporary file at path2. Without path2, the
+ * bucket copies the object of the file inode2 to the new name. In that case the field `size` carries the source's
+ * version, and `value` the copy's metadata (MSG publish).
  */
 void path_publish(struct path_call *p);
 /* client_link_copy.c: publishes a copy of p->inode2 as p->last in the directory p->attr. */

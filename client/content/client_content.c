@@ -12,9 +12,10 @@
 #include "client/content/client_content.h"
 #include "client/rpc/client_query.h"
 
-#define DEFAULT_MEMORY  (128ull << 20)
-#define TICK_INODES     10000u      /* every this many open inodes lengthen the pause between ticks by CLIENT_TICK_MS */
-#define REPORT_BYTES    (1u << 20)  /* after workers have fetched this much for us, we report a close at once */
+#define DEFAULT_MEMORY (128ull << 20)
+#define TICK_INODES    10000u /* every this many open inodes lengthen the pause between ticks by CLIENT_TICK_MS */
+/* Once workers have fetched this much for us, the next close of a file is reported to them at once. */
+#define REPORT_BYTES    (1u << 20)
 #define TICK_PAUSES_MAX UINT64_C(6) /* the longest pause, in units of CLIENT_TICK_MS; leases must be renewed in time */
 
 /* Fails the operation. Its calls in flight are cancelled, and it ends when the last of them has. */
@@ -194,8 +195,9 @@ void client_io_collect(struct curvine_request *q)
     client_gather_collect(io_of(q));
 }
 
-/* A worker cannot evict a file until it hears that we have closed it. A fast reader must not wait for the tick with
- * that, or its fetches would displace warm data. */
+/* Tells the workers at once which of their files we have closed, if they have fetched much for us. A worker cannot free
+ * a file's space before that report. If a fast reader left it to the periodic tick, its fetches would displace
+ * frequently read data instead. */
 static void report_closed_files(struct curvine *cv)
 {
     if (cv->content->fetched_bytes < REPORT_BYTES || cv->state == CLIENT_CLOSING)

@@ -103,7 +103,7 @@ struct client_content {
         uint32_t counts[2]; /* counts of readers, by the second in which they last read */
     } readers;              /* open files that are read ahead from other hosts: client_ahead.c */
     uint32_t ahead_calls;   /* read-ahead calls in flight, for all blocks */
-    uint64_t fetched_bytes; /* what workers have fetched for us since closed files were last reported */
+    uint64_t fetched_bytes; /* bytes that workers have fetched for us since report_closed_files() last reported */
     struct client_space {
         bool requesting;
         uint64_t responded_ns, bytes;

@@ -34,7 +34,9 @@ struct client_locks {
         bool busy;
     } report, wait;
     bool reporting_idle;
-    uint64_t seen; /* the field `seen` of the next MSG locks_wait */
+    /* How many wake-ups of this session's lock waiters the leader has reported. The next MSG locks_wait asks for later
+     * ones. */
+    uint64_t seen;
 
     struct client_closes *closes; /* a mount's pending closes; NULL: we learn of each close in time */
     struct {

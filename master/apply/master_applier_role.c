@@ -288,7 +288,8 @@ void applier_step_down(struct master_applier *s, bool lost)
         master_core_note_counters(s->core, slot);
     if (s->o.workers)
         master_workers_follow(s->o.workers);
-    /* Waiting requests fail now. A retry with the same slot gets their outcome. */
+    /* Fail the requests that wait for a commit. If a change still commits, the client's retry gets its stored response,
+     * which the session and the request's slot and sequence number identify. */
     applier_undo(s, give_up_waiting(s, lost), -CV_NOT_LEADER, lost);
     if (led)
         meta_follow(s->core->meta);

@@ -300,9 +300,10 @@ void import_walk_note(struct listing *l, const struct ufs_entry *e);
 void import_walk_listed(struct listing *l);
 /* Records that a program wants all names of the directory. */
 void import_walk_visit(struct import_directory *d, bool for_job, uint64_t oldest_ns, uint64_t now);
-/* After import_walk_visit(), finds the next directories that are worth importing with it (from import_find_at()).
- * Returns their number. */
 #define IMPORT_AHEAD_MAX 64u
+/* Call it after import_walk_visit(d). If a program is walking through d's siblings, this finds the next ones whose keys
+ * a cached flat page has, so that they can be imported ahead. Puts them into ret, and returns their number. The caller
+ * must give each a listing, or call import_idle() for it. */
 unsigned import_walk_next(const struct import_directory *d, uint64_t oldest_ns,
                           struct import_directory *ret[IMPORT_AHEAD_MAX]);
 /* Returns whether a tree walk's prefetch is running that should bring the directory's keys. */

@@ -415,7 +415,9 @@ int op_catalog_page(struct run *u)
         return r ?: -EINVAL;
     if (!knows_writes_of_caller(u, wanted.attachment))
         return 0;
-    u->q->barrier.refused = true; /* a page needs no lease for each directory */
+    /* Mark the response as one without ordinary leases, so that none is needed on each directory that the page touches.
+     * catalog_grant() grants the leases for the page's entries. */
+    u->q->barrier.refused = true;
     struct page p = {.fresh = &fresh,
                      .attachment = wanted.attachment,
                      .flags = msg->flags,

@@ -93,7 +93,8 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
 
 /* --- allocated bytes ---------------------------------------------------------------------------------------------- */
 
-/* A file with content in its store is not counted, because that content also lies in blocks without a row. */
+/* Starts to keep the file's allocated bytes as the sum of its extent rows. It does nothing if the file already has such
+ * rows, or has content in its store: unwritten blocks of that content have no row, so the sum would miss them. */
 void content_count(struct meta_inode *i)
 {
     if (i->flags & INODE_HAS_EXTENTS || i->base_bytes)

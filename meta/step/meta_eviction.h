@@ -24,8 +24,9 @@
 uint64_t eviction_limit(const struct meta *m, uint32_t attachment);
 
 bool eviction_is_used(const struct meta *m); /* Does any attachment evict? */
-/* Must a removed file stay because a silent session may have it open? This is like is_kept_for_silent(), but false for
- * a file that may be evicted. Otherwise workers would hold twice the limit. */
+/* Returns whether a removed file's data must stay, because a session that has not yet reported to this leader may have
+ * it open. Unlike is_kept_for_silent(), it is false in an attachment that evicts. There, new files take the place of
+ * removed ones, so keeping both could fill the workers with twice the attachment's size limit. */
 bool eviction_leaves_to_silent(const struct meta *m, const struct meta_inode *i);
 
 /* Give a new attachment's directory the quota that counts its bytes. Reserve: one id and one row. */

@@ -129,7 +129,8 @@ enum ledger_flag {
 enum writeback_intent {
     INTENT_MOVE = 1, /* the store must have the inode's object at new_key, and nowhere else */
     INTENT_REMOVE,   /* the store must delete the inode's key */
-    INTENT_YIELD,    /* the store does nothing: the inode's partner will overwrite new_key */
+    /* No request deletes the object: the inode that is renamed over this one will overwrite it at new_key. */
+    INTENT_YIELD,
 };
 
 /* A queued inode, together with its writeback row and its keys. The strings point into this struct and into the

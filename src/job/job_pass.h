@@ -134,8 +134,9 @@ static inline void job_call_fini(struct job_call *c)
     buf_fini(&c->body);
 }
 
-/* Calls this worker. If it is lost, waits until it is back or down. Errors: -CV_NO_WORKER it is down; -ECANCELED; the
- * response's. */
+/* Sends the request c to this worker. While the worker is unreachable, retries until it responds or the leader's map
+ * shows it as down. Errors: -CV_NO_WORKER it is down; -ECANCELED the job was stopped, also if the worker stays
+ * unreachable for too long; any error that the worker returns. */
 int job_workers_call(struct job_pass *p, uint64_t worker, struct job_call *c);
 
 /* Calls the worker that a reader of this block would use: the first in the block's hash order that is up. If *worker is

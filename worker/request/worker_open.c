@@ -133,8 +133,9 @@ static enum block_export_advice advice_for(const struct worker_request *q)
     return block_export_advise(q->store, q->block.inode, q->block.file_bytes, worker_route_free_space(q->route));
 }
 
-/* Refuse a descriptor that would make eviction take warm data. A recall takes two steps, which clients of all versions
- * follow: -ENODATA makes the client send block_fill, and -CV_NO_SPACE for that makes it close its idle descriptors. */
+/* Refuse to give a descriptor if the open file would make eviction take frequently read data. Making the client close
+ * its idle descriptors (a recall) takes two steps, which clients of all versions follow. -ENODATA makes the client send
+ * block_fill, and -CV_NO_SPACE for that fill makes it close them. */
 static int follow_advice(struct worker_request *q)
 {
     const enum block_export_advice advice = advice_for(q);

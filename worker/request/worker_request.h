@@ -71,7 +71,9 @@ struct worker_peer {
     struct worker_memory *memory;         /* NULL: the connection has no shared memory */
     char client[HISTORY_CLIENT_MAX];      /* a description of the client, for people */
     char program[SLOW_PROGRAM_SIZE];
-    struct block_key recalled; /* the block at which block_open has begun a recall of descriptors; inode 0: none */
+    /* The block whose block_open was refused to make the client close its idle descriptors. Its next block_fill gets
+     * -CV_NO_SPACE. inode 0: none. */
+    struct block_key recalled;
 };
 
 struct worker_request {

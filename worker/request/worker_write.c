@@ -50,9 +50,10 @@ static int spill(struct worker_request *q, int r, uint32_t bytes)
     return r ?: -CV_BUSY;
 }
 
-/* Raise the request's valid_length to what a failed volume had of the block, up to the write's offset. This serves
- * requests that name no boot id: more bytes may have been acknowledged since they were sent. If the volume has lost
- * those bytes, they must be marked as lost. */
+/* If a volume has failed with this block, raise the request's valid_length to the length that the block had then, but
+ * at most to the write's offset. The request's own value may be too low, because earlier writes may have been
+ * acknowledged after it was sent. Bytes that the volume has lost are then marked as lost, and not taken for a hole. A
+ * request with a boot id is also protected by may_hide_loss(). */
 static void learn_length(struct worker_request *q)
 {
     uint32_t length = worker_volumes_length_at_failure(q->net->core->volumes, &q->block);
@@ -421,8 +422,9 @@ static void fill_filled(struct worker_request *q, int r)
         worker_request_work(q, fill_work, fill_checked);
 }
 
-/* Returns whether a reader sends this fill because block_open has begun a recall of descriptors (worker_open.c). A fill
- * of a whole block may be for curvine_extents(), which cannot read by message. */
+/* Returns whether this fill follows a block_open that was refused to make the client close its idle descriptors
+ * (worker_open.c). The caller then refuses the fill too. A fill of a whole block never counts: it may be for
+ * curvine_extents(), which cannot fall back to reading by message. */
 static bool ends_recall(struct worker_request *q)
 {
     struct worker_peer *peer = rpc_peer_user(q->rpc->peer);

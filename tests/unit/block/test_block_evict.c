@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* RocksDB inside, so not for the thread sanitizer. */
-/* Eviction beside others: a reader or writer comes at each call that an eviction makes. */
+/* These tests use RocksDB, so they do not run under the thread sanitizer. */
+/* Tests eviction beside readers: a reader that arrives at each I/O call of an eviction, and files that clients have
+ * open. */
 #include "tests/unit/block/block_test.h"
 
 #define CAPACITY (64 * MIB)
@@ -9,13 +10,14 @@ static struct {
     struct block_store *s;
     struct block_key key;
     uint32_t length;
-    int calls, at;              /* calls of the eviction so far; the one at which the reader comes */
-    bool came;                  /* the reader was there */
-    struct block_read reads[4]; /* of one chunk each */
+    int calls, at;              /* the eviction's I/O calls so far; the call at which the reader arrives */
+    bool came;                  /* the reader has arrived */
+    struct block_read reads[4]; /* the reads that have begun, one for each chunk */
     int count;
 } visit;
 
-/* The reader begins what it can read, and asks for the checksums of all of it: it never finds the index damaged. */
+/* Begins a read of each chunk that is still there, and requests the checksums of all chunks. No call may find the index
+ * damaged. */
 static void come(void)
 {
     uint32_t crc[BLOCK_CHUNK_UNITS], length;
@@ -33,7 +35,7 @@ static void come(void)
 static int at_call(enum block_io_op op)
 {
     if (pthread_mutex_trylock(&visit.s->lock) != 0)
-        return 0; /* memory for a table, with the lock held */
+        return 0; /* an allocation under the store's lock, where no reader can run */
     pthread_mutex_unlock(&visit.s->lock);
     if (visit.calls++ == visit.at) {
         block_io_hook = NULL;
@@ -43,7 +45,7 @@ static int at_call(enum block_io_op op)
     return 0;
 }
 
-/* What the reader began to read is still there, whatever the eviction did since. */
+/* Checks that each read that has begun still returns the right bytes, whatever the eviction has done since. */
 static void finish_reading(void)
 {
     char *got cleanup(freep) = malloc(MIB), *want cleanup(freep) = malloc(MIB);
@@ -59,7 +61,7 @@ static void finish_reading(void)
     }
 }
 
-/* One reader of block 0 at each call of the eviction of a file of so many blocks. */
+/* Evicts a file of `blocks` blocks again and again. Each time, a reader of block 0 arrives one I/O call later. */
 static void readers_come_to(uint32_t blocks, uint32_t length)
 {
     struct block_store *s = test_new(CAPACITY);
@@ -70,12 +72,14 @@ static void readers_come_to(uint32_t blocks, uint32_t length)
             ck_ok(fill(s, key_of(1, i, 1), place_of(i + 1 < blocks ? TEST_BLOCK : length, file_bytes)));
         }
         block_io_hook = at_call;
-        s->mark_ns = 0; /* a synced batch writes the mark: a call between the index and memory */
+        /* Make the next synced batch write the store's mark, so that an I/O call lies between the changes of the index
+         * and of memory. */
+        s->mark_ns = 0;
         int r = block_store_evict(s, file_bytes, &freed);
         block_io_hook = NULL;
         ck_assert_msg(r == 0 || r == -CV_NO_SPACE, "evict: %s", cv_error_name(r));
         finish_reading();
-        (void)block_store_evict(s, CAPACITY, &freed); /* so that each eviction makes the same calls */
+        (void)block_store_evict(s, CAPACITY, &freed); /* empty the store, so that each eviction makes the same calls */
         ck_ok(status_of(s).failed);
         ck_assert_uint_eq(status_of(s).used_bytes, 0);
         if (!visit.came)
@@ -134,7 +138,7 @@ static void fetch_and_read(struct block_store *s, uint64_t inode, uint32_t index
     ck_ok(check(s, key_of(inode, index, 1), TEST_BLOCK));
 }
 
-/* 36 MiB are warm, which leaves 24 MiB beside the free space that eviction keeps. */
+/* Returns a store with 36 MiB of warm data. That leaves 24 MiB, apart from the free space that eviction keeps. */
 static struct block_store *store_with_hot_set(void)
 {
     struct block_store *s = test_new(CAPACITY);
@@ -168,7 +172,8 @@ TEST(a_growing_file_loses_its_descriptors_before_it_displaces_warm_data)
     while (blocks < 16 * MIB / TEST_BLOCK)
         fetch_and_read(s, 1, blocks++, CAPACITY);
     ck_assert_int_eq(block_export_advise(s, 1, CAPACITY, CAPACITY), BLOCK_EXPORT_RECALL);
-    ck_assert_int_eq(block_export_advise(s, 1, 16 * MIB, CAPACITY), BLOCK_EXPORT_GIVE); /* it would be complete */
+    /* A file of 16 MiB would be cached completely, so it does not grow. */
+    ck_assert_int_eq(block_export_advise(s, 1, 16 * MIB, CAPACITY), BLOCK_EXPORT_GIVE);
     ck_assert_int_eq(block_export_advise(s, 100, TEST_BLOCK, CAPACITY), BLOCK_EXPORT_GIVE);
     block_export_recalled(s);
     ck_ok(block_export_release(s, file));

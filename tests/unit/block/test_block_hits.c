@@ -337,7 +337,8 @@ TEST(prefetched_segments_outlast_stale_files)
     keeps_prefetched(true);
 }
 
-/* In a loop, the hand reaches a segment as soon as it is full. A worker stores several files before their readers come. */
+/* During repeated scans, the eviction clock reaches a segment as soon as it is full. A worker stores several files
+ * before their readers come, and those files must not be evicted unread. */
 TEST_TIMEOUT(small_files_of_a_loop_wait_for_their_first_reader, 120)
 {
     enum { CACHED = 4 * SLOTS, COUNT = 3 * CACHED, GROUP = 6 };
