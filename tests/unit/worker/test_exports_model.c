@@ -164,6 +164,11 @@ bool worker_route_may_move(const struct worker_route *r)
     return false;
 }
 
+uint64_t worker_route_free_space(const struct worker_route *r)
+{
+    return UINT64_MAX;
+}
+
 int worker_request_route(struct worker_request *q, bool may_block)
 {
     return 0;
@@ -208,6 +213,11 @@ void rpc_respond_fds(struct rpc_request *rpc, uint64_t index, const struct wire_
 int rpc_peer_credentials(const struct rpc_peer *p, struct net_credentials *ret)
 {
     return 0;
+}
+
+void *rpc_peer_user(const struct rpc_peer *p)
+{
+    return NULL;
 }
 
 /* ---- clients ---- */
