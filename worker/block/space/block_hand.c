@@ -166,8 +166,8 @@ static bool may_keep(const struct pass *p)
     return !p->hard && p->rounds < BLOCK_ROUNDS_MAX / 2;
 }
 
-static bool spares_block(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index,
-                         const struct block_row_block *row)
+static bool keeps_block(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index,
+                        const struct block_row_block *row)
 {
     const bool evictable = row->file_id && row->block_version == row->base_version && !(row->flags & BLOCK_FLAG_PINNED);
     if (!may_keep(p))
@@ -201,7 +201,7 @@ static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
     const bool exported = block_file_exported(s, f), out = block_file_out(s, f);
     pthread_mutex_unlock(&s->lock);
     bool more = false;
-    if (f->exists && count > 0 && spares_block(s, p, inode, index[0], &row)) {
+    if (f->exists && count > 0 && keeps_block(s, p, inode, index[0], &row)) {
         more = !exported;
     } else if (f->exists && exported) {
         r = p->hard || !out ? retire_cold(s, p, f) : 0;
@@ -257,7 +257,7 @@ static int pass_segment(struct block_store *s, struct pass *p, uint64_t id)
     return 0;
 }
 
-static bool spares_segment(struct block_store *s, struct pass *p, uint64_t id, const struct block_row_segment *row)
+static bool keeps_segment(struct block_store *s, struct pass *p, uint64_t id, const struct block_row_segment *row)
 {
     pthread_mutex_lock(&s->lock);
     const bool kept = may_keep(p) && row->closed && block_use_keeps_old(s, id, row->bytes);
@@ -285,7 +285,7 @@ static int step_segments(struct block_store *s, struct pass *p)
     struct block_row_segment row;
     s->hand_segment = id + 1;
     r = block_iter_row(i, &row, sizeof(row));
-    if (r < 0 || spares_segment(s, p, id, &row))
+    if (r < 0 || keeps_segment(s, p, id, &row))
         return r < 0 ? r : 1;
     r = block_clear_segment(s, id, p->hard ? BLOCK_SEGMENT_ANY : BLOCK_SEGMENT_NOT_OUT, &p->freed);
     if (r == -CV_BUSY)
