@@ -185,3 +185,15 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     for n in 1 2 3 4; do c fs put --sync store/b/f :/written$n; done
     c fs cat :/written1 | cmp - store/b/f
 }
+
+@test "small files wait for the count of its pins, and are all pinned" {
+    local_cluster
+    mkdir -p store/{a,b}
+    truncate -s 50M store/b/{1,2}
+    truncate -s 100K store/a/{100..399}
+    c mount "file://$PWD/store" :/data
+    c auth add team --subtree :/data/a --file team.key
+    c pin -r :/data/b
+    run -0 team pin -r :/data/a # 29 MiB. If all pins were its own, 2 MiB would fit
+    has "pin: 300 files"
+}
