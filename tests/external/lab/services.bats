@@ -39,12 +39,12 @@ journal_has() { lab_run host journalctl -q --no-pager -u "$1" "${@:3}" | grep -F
     [ -z "$output" ]
 }
 
-@test "each unit is exposed as little as docs/operating/install.md says, the servers less than 3.0 of 10" {
+@test "each unit is exposed as little as docs/internals/bounds.md says, the servers less than 3.0 of 10" {
     local column score stated
     column=$([ "$LAB_RELEASE" = bookworm ] && echo 3 || echo 4)
     for unit in cv-journal cv-master cv-worker cv-fuse@; do
         score=$(lab_run host systemd-analyze security --no-pager "${unit/%@/@mnt-x}.service" | sed -n 's/.*exposure level for .*: \([0-9.]*\).*/\1/p')
-        stated=$(awk -F'|' -v unit="$unit" -v column=$column '$2 ~ "^ *" unit " *$" { gsub(/ /, "", $column); print $column }' "$LAB_SOURCE/docs/operating/install.md")
+        stated=$(awk -F'|' -v unit="$unit" -v column=$column '$2 ~ "^ *" unit " *$" { gsub(/ /, "", $column); print $column }' "$LAB_SOURCE/docs/internals/bounds.md")
         echo "# $LAB_RELEASE: $unit: $score" >&3
         [ -n "$score" ] && [ "$score" = "$stated" ] || { echo "$unit: $score, stated: $stated"; return 1; }
         [ $unit = cv-fuse@ ] || awk "BEGIN { exit !($score < 3) }"
