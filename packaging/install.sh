@@ -2,12 +2,22 @@
 # Install what packaging/files.list names. Usage: install.sh BUILD_DIR, with PREFIX, LIBDIR, SYSCONFDIR, DESTDIR set.
 # "install.sh --list PACKAGE" prints the destinations of one package instead.
 set -eu
-list=$(dirname "$0")/files.list
+here=$(dirname "$0")
 place() {
     echo "$1" | sed -e "s|@bin@|$PREFIX/bin|" -e "s|@sbin@|$PREFIX/sbin|" -e "s|@lib@|$PREFIX/$LIBDIR|" -e "s|@include@|$PREFIX/include|" \
         -e "s|@share@|$PREFIX/share|" -e "s|@etc@|$SYSCONFDIR|" -e "s|@usrlib@|$PREFIX/lib|"
 }
-rows() { grep -vE '^(#|$)' "$list"; }
+rows() {
+    grep -vE '^(#|$)' "$here/files.list" | (
+        cd "$here/.."
+        while read -r package mode from to; do
+            case $to in
+            */) for file in $from; do echo "$package $mode $file $to${file##*/}"; done ;;
+            *) echo "$package $mode $from $to" ;;
+            esac
+        done
+    )
+}
 
 if [ "$1" = --list ]; then
     rows | while read -r package mode from to; do
@@ -16,6 +26,7 @@ if [ "$1" = --list ]; then
     exit 0
 fi
 build=$1
+manual=$(rows | awk '$4 ~ "^@share@/doc/" { print $3 }')
 rows | while read -r package mode from to; do
     where=$to
     to=$DESTDIR$(place "$to")
@@ -35,6 +46,11 @@ rows | while read -r package mode from to; do
             to=$to.new
         fi
         install -D -m "$mode" "$from" "$to" ;;
+    @share@/doc/*.md)
+        mkdir -p "$(dirname "$to")"
+        # shellcheck disable=SC2086
+        "$here/flatten-links" "$from" $manual > "$to"
+        chmod "$mode" "$to" ;;
     */systemd/*)
         mkdir -p "$(dirname "$to")"
         sed -e "s|/usr/bin/cv|$PREFIX/bin/cv|g" -e "s|/etc/curvine|$SYSCONFDIR/curvine|g" "$from" > "$to"

@@ -13,8 +13,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # Everything that packages are made of; what else is committed changes nothing in them.
-mapfile -t parts < <(grep -o 'docs/[^ ]*' packaging/files.list)
-parts+=(Makefile CHANGELOG.md LICENSE bin cli client fuse gateway journal master meta packaging raft src systemd worker)
+parts=(Makefile CHANGELOG.md LICENSE bin cli client docs fuse gateway journal master meta packaging raft src systemd worker)
 if [ "${1:-}" = --key ]; then
     git ls-tree HEAD "${parts[@]}" | sha256sum | cut -c1-16
     exit

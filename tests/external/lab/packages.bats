@@ -50,6 +50,12 @@ setup() {
     [ -s "$BATS_TEST_TMPDIR/x/usr/lib/debug/.build-id/${id:0:2}/${id:2}.debug" ]
 }
 
+@test "deb: each link of the manual leads to a page of the package" {
+    dpkg-deb -x "$debs"/curvine-common_*.deb "$BATS_TEST_TMPDIR/x"
+    [ -s "$BATS_TEST_TMPDIR/x/usr/share/doc/curvine-common/install.md" ]
+    tests/lint/check-links "$BATS_TEST_TMPDIR/x/usr/share/doc/curvine-common"
+}
+
 @test "deb: it depends on the packages its programs are linked with, and on no others" {
     local program package depends tree
     tree=$(tests/external/lab/tree build "$LAB_RELEASE")

@@ -4,18 +4,31 @@
 # run-bats: 25 s
 load ../lib
 
+# The number of files that files.list names, with its patterns expanded.
+listed() {
+    local from
+    grep -vE '^(#|$)' "$CV_ROOT/packaging/files.list" | while read -r _ _ from _; do (cd "$CV_ROOT" && printf '%s\n' $from); done | wc -l
+}
+
 @test "install puts every listed file below DESTDIR and nothing else" {
     make -s -C "$CV_ROOT" install DESTDIR="$PWD/root" PREFIX=/usr 3>&-
     [ -x root/usr/bin/cv ]
     root/usr/bin/cv config check root/etc/curvine/curvine.yaml
-    listed=$(grep -cvE '^(#|$)' "$CV_ROOT/packaging/files.list")
-    [ "$(find root -not -type d | wc -l)" = "$listed" ]
+    [ "$(find root -not -type d | wc -l)" = "$(listed)" ]
+}
+
+@test "each link of the installed manual leads to an installed page" {
+    make -s -C "$CV_ROOT" install DESTDIR="$PWD/root" PREFIX=/usr 3>&-
+    cd root/usr/share/doc/curvine-common
+    "$CV_ROOT/tests/lint/check-links" .
+    grep -F '](fault-model.md#restores)' operations.md
+    grep -F 'Ansible (`ansible/README.md` in the sources)' install.md
 }
 
 # bats test_tags=long
 @test "a prefix holds everything, configuration included, and the programs find it there" {
     make -s -C "$CV_ROOT" install PREFIX="$PWD/x" DESTDIR= 3>&-
-    [ "$(find x -type f -o -type l | wc -l)" = "$(grep -cvE '^(#|$)' "$CV_ROOT/packaging/files.list")" ]
+    [ "$(find x -type f -o -type l | wc -l)" = "$(listed)" ]
     run -0 x/bin/cv config check
     has "$PWD/x/etc/curvine/curvine.yaml: valid"
     grep -q "^ExecStart=$PWD/x/bin/cv-master" x/lib/systemd/system/cv-master.service
