@@ -2,9 +2,10 @@
 #
 #   begin [OPTION...]    the buckets "bucket", "old" and "new" with their keys in AWS_*, and a cluster of cv local up with these options
 #   typed PART [SED]     run the indented lines of that part (tests/support/manual-part) after that edit, and print what they say. /mnt lies in the test's directory.
-#                        It fails unless they print what the part shows
-#   shown PART FILE      fail unless FILE has each line of output that the part shows. Numbers, hosts and blanks may differ, and ... stands for any text
+#                        It fails unless they print what the part shows (shown.bash)
 # shellcheck disable=SC2154
+
+. "$CV_ROOT/tests/system/shown.bash"
 
 setup_file() {
     s3_install
@@ -31,18 +32,4 @@ typed() {
     bash -euo pipefail -x typed.sh >typed.log 2>&1 3>&- || { cat typed.log; return 1; }
     cat typed.log
     [ "$1" = ../README ] || shown "$1" typed.log
-}
-
-without_figures() {
-    sed -E "s|$PWD/mnt/|/mnt/|g; s/BUCKET/bucket/g; s/OLD/old/g; s/NEW/new/g; s/\\b($(uname -n)|node[0-9])\\b/127.0.0.1/g
-            s/\\b[0-9a-f]{8,}\\b/0/g; s/[0-9][0-9.,]*( ?([KMGT]iB|B|[KMGTk]|[nuµm]?s|min|h|d)\\b)?/0/g; s/0 files/0 file/g
-            s/ $(id -un) +$(id -gn) / root root /; s/ +/ /g; s/^ //; s/ $//; /^$/d"
-}
-
-shown() {
-    local line
-    without_figures <"$2" >"$2.plain"
-    while read -r line; do
-        grep -qx -- "$line" "$2.plain" || { echo "the manual shows a line that no command has printed: $line"; return 1; }
-    done < <("$CV_ROOT/tests/support/manual-part" --output "$1" | without_figures | sed 's/[][\\.*^$]/\\&/g; s/\(\\\.\)\{3\}/.*/g')
 }

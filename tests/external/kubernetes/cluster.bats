@@ -4,6 +4,7 @@
 
 bats_require_minimum_version 1.5.0
 load cluster
+load ../../system/shown
 
 setup() { [ ! -e "$BATS_FILE_TMPDIR/failed" ] || [ -n "${KEEP_GOING:-}" ] || skip "an earlier step has failed"; }
 teardown() {
@@ -20,7 +21,9 @@ teardown() {
     cp "$BATS_TEST_DIRNAME/reader" /var/lib/lab
     perl -e 'srand 1; print pack "N", rand 2**32 for 1 .. 2 << 20' | tee $S3/lake/big > /var/lib/lab/original
     for n in 0 1 2; do disk $n; done
-    install_chart
+    run -0 install_chart
+    echo "$output" > "$BATS_TEST_TMPDIR/said"
+    shown chart "$BATS_TEST_TMPDIR/said"
     prints closed jq -r .access <(cv cluster status --json)
     prints 3 jq .voters <(cv raft status --json)
     cv fs df --volumes > "$BATS_TEST_TMPDIR/volumes"

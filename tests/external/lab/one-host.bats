@@ -3,6 +3,7 @@
 
 bats_require_minimum_version 1.5.0
 load lab
+load ../../system/shown
 
 : "${LAB_RELEASE:=bookworm}"
 
@@ -57,7 +58,9 @@ active() { [ "$(lab_run host systemctl is-active "$1")" = active ]; }
     run lab_run host cv cluster status
     [ "$status" = 4 ]
     [[ $output == *"next: $(sed -n 2p "$BATS_TEST_TMPDIR/commands")"* ]]
-    lab_type host "$(sed -n 2,3p "$BATS_TEST_TMPDIR/commands")"
+    run -0 lab_type host "$(sed -n 2,3p "$BATS_TEST_TMPDIR/commands")"
+    echo "$output" > "$BATS_TEST_TMPDIR/said"
+    shown one-host "$BATS_TEST_TMPDIR/said"
     for unit in cv-journal cv-master cv-worker curvine.target; do active $unit; done
     lab_sh host 'for p in cv-journal cv-master cv-worker; do
         pid=$(systemctl show -P MainPID $p)
