@@ -54,8 +54,8 @@ void doctor_check_masters(struct doctor *d)
     if (!doctor_config(d))
         return;
     if (cluster_view_poll(d->cli, POLL_MS, &v) != CLI_OK)
-        doctor_say(d, DOCTOR_WRONG, cli_hint(d->cli, v.list[0].error) ?: "cv health", "the masters cannot be asked: %s",
-                   cv_error_text(v.list[0].error));
+        doctor_say(d, DOCTOR_WRONG, cli_hint(d->cli, v.refusal) ?: "cv health", "the masters cannot be asked: %s",
+                   cv_error_text(v.refusal));
     else
         for (uint32_t i = 0; i < v.count; i++)
             check_master(d, &v, &v.list[i]);

@@ -154,6 +154,17 @@ static bool all_refuse(const struct cluster_view *m)
     return n == m->count;
 }
 
+/* Reports the first refusal of a master. Returns CLI_OK if there is none. */
+static int report_refusal(struct cli *cli, struct cluster_view *v)
+{
+    for (const struct master_says *m = v->list; m < v->list + v->count; m++)
+        if (rpc_hello_is_refusal(m->error)) {
+            v->refusal = m->error;
+            return cli_fail(cli, m->error, NULL, "connect to %s", m->address);
+        }
+    return CLI_OK;
+}
+
 int cluster_view_poll(struct cli *cli, uint32_t patience_ms, struct cluster_view *v)
 {
     int status = cluster_view_open(cli, v);
@@ -164,10 +175,10 @@ int cluster_view_poll(struct cli *cli, uint32_t patience_ms, struct cluster_view
     for (;;) {
         query_once(v, min(timeout_ms, (uint32_t)ONE_MS));
         if (all_refuse(v))
-            return cli_fail(cli, v->list[0].error, NULL, "connect to %s", v->list[0].address);
+            return report_refusal(cli, v);
         bool stopped = cluster_view_absent(v) && (is_here(v) || clock_ns() >= absent_ns);
         if (v->leader || stopped || clock_ns() + AGAIN_MS * NS_PER_MS >= end)
-            return CLI_OK;
+            return v->responses ? CLI_OK : report_refusal(cli, v);
         usleep(AGAIN_MS * 1000);
     }
 }

@@ -39,6 +39,7 @@ struct cluster_view {
     struct master_says list[MASTERS_MAX];
     uint32_t count, responses;        /* the first `count` masters are polled for their status */
     uint32_t known;                   /* count, plus the masters that cv has learned from the journals */
+    int refusal;                      /* the error that cluster_view_poll() has reported, or 0 */
     uint64_t took_ns;                 /* the duration of the last poll */
     const struct master_says *leader; /* NULL: no master claims to lead */
     /* A second leader, in an incarnation of the cluster that the leader's has superseded; or NULL. */

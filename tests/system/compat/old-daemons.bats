@@ -79,6 +79,8 @@ drains() {
     done
     CURVINE_ERRORS=json run ! c --json node list # as the chart's hook does
     has '"CV_DAEMON_TOO_OLD"'
+    run -1 c --cluster "unix:$PWD/stopped.sock,unix:$PWD/run/master.sock" node list
+    has "$ADVICE"
     if [ -z "$(no_fuse)" ]; then
         mkdir mnt
         run ! cv-fuse -c curvine.yaml :/ "$PWD/mnt"
