@@ -242,10 +242,10 @@ def hold_in_memory(top: Path) -> None:
         at_end(libc.munmap, ctypes.c_void_p(libc.mmap(None, size, mmap.PROT_READ, mmap.MAP_SHARED | map_locked, fd, ctypes.c_long(0))), size)
 
 
-def keep_memory() -> None:
+def keep_memory(most: int = 6144 * MIB) -> None:
     """A virtual machine may give free stretches of 2 MiB back to its host. Their next use then costs more than the load.
     So we use memory once, and keep one page of each stretch."""
-    size = min(6144 * MIB, os.sysconf("SC_AVPHYS_PAGES") * mmap.PAGESIZE // (4 * MIB) * 2 * MIB)
+    size = min(most, os.sysconf("SC_AVPHYS_PAGES") * mmap.PAGESIZE * 9 // 10) // (2 * MIB) * 2 * MIB
     memory = mmap.mmap(-1, size, mmap.MAP_PRIVATE | mmap.MAP_POPULATE)
     for at in range(0, size, 2 * MIB):
         memory.madvise(mmap.MADV_DONTNEED, at, 2 * MIB - mmap.PAGESIZE)

@@ -16,8 +16,9 @@
  * For tests/bench/figures-distant, PORT is that of an S3 server, and floor_bucket.h describes the work:
  *
  *     cv-floor cache PORT FILES BYTES DIR    the same mount, which answers from a mapping of the fetched objects, and uploads f0
+ *     cv-floor small PORT FILES BYTES DIR    the same for small objects, which it prefetches as they are read
  *     cv-floor load PORT FILES BYTES
- *     cv-floor replay|prefetch PORT REQUESTS BYTES THREADS    no mount: sends a reader's requests, each of at most BYTES
+ *     cv-floor replay PORT REQUESTS BYTES THREADS    no mount: sends a reader's requests, each of at most BYTES
  *
  * For tests/bench/figures-accelerators (floor_mirror.h):
  *
@@ -61,6 +62,7 @@ static struct sockaddr_in address;
 static uint64_t files, file_bytes;
 static int pack_fd, fuse_fd;
 static bool has_bucket, is_async, is_mirror;
+static void *(*read_object)(uint64_t number, uint64_t offset, uint64_t n);
 static _Thread_local volatile uint32_t last_crc;
 
 static void spawn(void *(*run)(void *), int fd)
@@ -171,7 +173,7 @@ static int fetch(int peer, uint64_t inode, const struct fuse_read_in *in, void *
     const uint64_t at = min(in->offset, file_bytes);
     const struct range r = {(inode >> 8) * file_bytes + at, min((uint64_t)in->size, file_bytes - at)};
     if (has_bucket || is_async) {
-        *out = is_async ? (char *)(uintptr_t)in->fh + at : floor_bucket_read(inode >> 8, at, r.n);
+        *out = is_async ? (char *)(uintptr_t)in->fh + at : read_object(inode >> 8, at, r.n);
         return (int)r.n;
     }
     if (r.n &&
@@ -272,13 +274,16 @@ int main(int argc, char **argv)
     const char *verb = argc == 5 ? argv[1] : "";
     void (*run)(void) = strcmp(verb, "serve") == 0 ? serve : strcmp(verb, "load") == 0 ? floor_bucket_load : NULL;
     is_async = argc == 6 && strcmp(argv[1], "async") == 0;
-    const bool mounts = argc == 6 && (is_async || strcmp(argv[1], "mount") == 0 || strcmp(argv[1], "cache") == 0);
-    const bool prefetches = argc == 6 && strcmp(argv[1], "prefetch") == 0;
-    const int readers = prefetches || (argc == 6 && strcmp(argv[1], "replay") == 0) ? atoi(argv[5]) : 0;
+    if (argc == 6)
+        read_object = strcmp(argv[1], "cache") == 0   ? floor_bucket_read
+                      : strcmp(argv[1], "small") == 0 ? floor_bucket_read_small
+                                                      : NULL;
+    const bool mounts = argc == 6 && (is_async || read_object || strcmp(argv[1], "mount") == 0);
+    const int readers = argc == 6 && strcmp(argv[1], "replay") == 0 ? atoi(argv[5]) : 0;
     if (!(run || mounts || readers > 0) || !(files = strtoull(argv[3], NULL, 10)) ||
         !(file_bytes = strtoull(argv[4], NULL, 10)))
-        errx(2, "usage: cv-floor serve|mount|async|cache|load PORT FILES BYTES [DIR], "
-                "replay|prefetch PORT REQUESTS BYTES THREADS, or mirror SOURCE DIR");
+        errx(2, "usage: cv-floor serve|mount|async|cache|small|load PORT FILES BYTES [DIR], "
+                "replay PORT REQUESTS BYTES THREADS, or mirror SOURCE DIR");
     address = (struct sockaddr_in){AF_INET, htons((uint16_t)atoi(argv[2])), {htonl(INADDR_LOOPBACK)}};
     has_bucket = run != serve && !is_async && strcmp(argv[1], "mount") != 0;
     if (has_bucket)
@@ -288,5 +293,5 @@ int main(int argc, char **argv)
     if (run)
         run();
     else
-        floor_bucket_replay((unsigned)readers, prefetches);
+        floor_bucket_replay((unsigned)readers);
 }

@@ -187,7 +187,7 @@ void floor_bucket_load(void)
 /* ---- a reader's own requests ---- */
 
 static struct {
-    struct transfer **by_key; /* NULL: nothing is prefetched */
+    struct transfer **by_key;
     _Atomic uint64_t next_read, next_prefetch;
 } replay;
 
@@ -213,8 +213,10 @@ static int compare_keys(const void *a, const void *b)
     return strcmp((*(struct transfer *const *)a)->path, (*(struct transfer *const *)b)->path);
 }
 
-static void sort_by_key(void)
+static void prepare_prefetches(void)
 {
+    read_requests();
+    start_pool(LOAD_THREADS);
     if (!(replay.by_key = calloc(object_count, sizeof(struct transfer *))))
         errx(1, "no memory");
     for (uint64_t i = 0; i < object_count; i++)
@@ -224,33 +226,39 @@ static void sort_by_key(void)
 
 static void prefetch_one(void)
 {
-    for (uint64_t i; replay.by_key && (i = replay.next_prefetch++) < object_count;)
+    for (uint64_t i; (i = replay.next_prefetch++) < object_count;)
         if (!atomic_exchange(&replay.by_key[i]->is_sent, true))
             return thread_pool_post(&pool, &replay.by_key[i]->task, fetch);
 }
 
-static void *read_in_turn(void *arg)
+void *floor_bucket_read_small(uint64_t number, uint64_t offset, uint64_t n)
 {
-    for (uint64_t i; (i = replay.next_read++) < object_count;) {
-        const bool was_sent = atomic_exchange(&transfers[i].is_sent, true);
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, prepare_prefetches);
+    struct transfer *t = &transfers[number];
+    if (offset == 0) {
+        const bool was_sent = atomic_exchange(&t->is_sent, true);
         prefetch_one();
         if (was_sent)
             prefetch_one();
         else
-            fetch(&transfers[i].task);
-        await(&transfers[i]);
+            fetch(&t->task);
     }
+    await(t);
+    return mapped + t->at + offset;
+}
+
+static void *fetch_in_turn(void *arg)
+{
+    for (uint64_t i; (i = replay.next_read++) < object_count;)
+        fetch(&transfers[i].task);
     return NULL;
 }
 
-void floor_bucket_replay(unsigned threads, bool prefetches)
+void floor_bucket_replay(unsigned threads)
 {
     read_requests();
-    if (prefetches) {
-        sort_by_key();
-        start_pool(LOAD_THREADS);
-    }
-    thread_run_parallel("reader", threads, read_in_turn, NULL);
+    thread_run_parallel("reader", threads, fetch_in_turn, NULL);
 }
 
 /* ---- saving ---- */
