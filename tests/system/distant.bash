@@ -72,11 +72,11 @@ worker_counts() { # COUNTER VALUE
     [ "$(worker_count "$1")" = "$2" ]
 }
 
-mounted() { # [OPTION...]
+mounted() { # [OPTION...]; $mount_bin has the programs of the mount
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     attach "$@"
     mkdir -p m
-    c mount :/s m 3>&-
+    PATH=${mount_bin:+$mount_bin:}$PATH c mount :/s m 3>&-
     ls -R m >/dev/null
 }
 
