@@ -21,7 +21,7 @@ def survivors(cluster, bucket, mounted, tmp_path):
     """survivors(job, stuck, framework) runs a job whose file `stuck` cannot arrive. It returns what a user resumes from after the
     loss of the cluster: a copy of the bucket, without the directories that the advice removes."""
     def run(job, stuck, framework):
-        marker, = re.findall(rf"{framework}\s+has\s+`(\S+)`", ADVICE)
+        marker, = re.findall(rf"`(\S+)`\s+for\s+(?:the\s+)?{framework}", ADVICE)
         top, copy = f":/{bucket.name}", tmp_path / "resumed"
         cluster.cv("mount", "--mode", "fs", bucket.url, top, *(f"--param={name}={value}" for name, value in bucket.params.items()))
         directory = mounted(top[1:]) / "run"
