@@ -31,7 +31,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
 fn build(root: &Path) -> Result<PathBuf, Box<dyn std::error::Error>> {
     let out = env::var("OUT_DIR")?;
-    for input in ["src", "Makefile"] {
+    for input in ["client", "src", "Makefile"] {
         println!("cargo::rerun-if-changed={}", root.join(input).display());
     }
     let status = Command::new("make")
