@@ -279,9 +279,10 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
     }
     const bool is_small = a->names < IMPORT_PAGE_KEYS;
     /* Without speculative listings, list only if all names are needed or lookups come in a burst. In a bucket, a burst
-     * is worth one page at most. */
+     * is worth one page at most, and no listing that sends a HEAD for each subdirectory every time. */
+    const bool is_cheap = is_small && !(a->has_subdirectories && f->restores && f->guess == GUESS_LISTED);
     if (!guesses && !(w->name.n && serves_later && f->is_bucket))
-        return needs_all || (burst && (is_small || !f->is_bucket)) ? PLAN_LIST : PLAN_LOOKUP;
+        return needs_all || (burst && (is_cheap || !f->is_bucket)) ? PLAN_LIST : PLAN_LOOKUP;
     p->by_preview = may_use_preview(f, w);
     if (!guesses)
         return without_guesses(f, w, burst);

@@ -54,6 +54,13 @@ setup_file() {
     attached cost
 }
 
+@test "a new partition costs no HEAD for each older one" {
+    s3_start data
+    s3_proxy --count 0
+    attach --rw --param max_staleness=1h
+    attached partitions
+}
+
 @test "in mode fs an ETag outlasts the upload, and headers arrive" {
     s3_start data
     attach --mode fs
