@@ -120,6 +120,11 @@ END
     run ! mountpoint mnt/data
 }
 
+@test "operations: the state of the voters" {
+    begin
+    run -0 typed voters
+}
+
 @test "quotas and keys" {
     begin
     data
