@@ -17,9 +17,9 @@
  * flight, the next ones are a quarter of their window.
  *
  * The limit of a file's windows and speculative prefetches (*guesses*) follows the store and the readers. If a reader
- * has waited while a range was fetched, the limit grows by that range, as in TCP's slow start. A range that took over 2
- * s has mostly queued, and lowers the limit. The worker's queue decides how many of the ranges run at once, as it does
- * for cv load.
+ * has waited while a range was fetched, the limit grows by that range, as in TCP's slow start. A range that took over
+ * 2 s has mostly queued, and lowers the limit. The worker's queue decides how many of the ranges run at once, as it
+ * does for cv load.
  *
  * A model is read in jumps, but leaves no gaps in the end; a scan of some columns does. All readers of a file count
  * together here, because each rank may read only its part of a tensor. Once they have closed a gap, a reader that jumps
@@ -77,8 +77,8 @@
 #define STRIDE_BYTES (32u << 10) /* smaller reads are ignored when detecting a pattern of jumps */
 #define FILL_MS      30000
 #define OPEN_MS      5000
-/* A reader whose share of the memory cache is full reads ahead again after at most this many bytes, not after each
- * read. */
+/* A reader whose share of the memory cache is full does not read ahead after each read. It waits until this many bytes
+ * of the share are free, or a quarter of it if that is less. */
 #define REFILL_BYTES (4u << 20)
 
 /* ---- the pattern: any thread --------------------------------------------------------------------------------------------- */

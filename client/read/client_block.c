@@ -395,7 +395,8 @@ void client_blocks_let_go_of(struct client_inode *in)
 }
 
 /* Returns whether this is the read that an open makes to check that the store's object is unchanged, and the file is
- * large. Such an open does not wait for the first chunk, because a large file is often read from its end. */
+ * large and may be prefetched. Such an open does not wait for the first chunk, because a large file is often read from
+ * its end. */
 static bool only_checks_object(const struct client_io *io)
 {
     return io->request->flags == CLIENT_READ_FIRST && io->inode->layout.flags & LAYOUT_PREFETCH;

@@ -57,9 +57,10 @@ static bool is_shunned(const struct client_worker *w)
     return !w || !w->up || w->avoid & WORKER_AVOID_SICK || w->pace.avoided;
 }
 
-/* Returns whether to cancel this read and try the next worker, although the current one responds to pings. That is so
- * if the worker is known to be slow or sick, or if the read is overdue. A read that may need the store never counts as
- * overdue, since the store may cause the delay. */
+/* Returns whether to cancel this read and try the next worker, although the current one responds to pings. The read
+ * must have waited CLIENT_READ_SILENT_MS, the next worker must be healthy, and the retry budget must have a token. Then
+ * the read leaves if its worker is known to be slow or sick, or if it is overdue. A read that may need the store never
+ * counts as overdue, since the store may cause the delay. */
 static bool leaves_slow_worker(struct client_fetch *f)
 {
     if (f->at + 1 >= f->owner_count || clock_ns() < f->sent_ns + CLIENT_READ_SILENT_MS * NS_PER_MS ||
@@ -94,8 +95,8 @@ static void on_pause(struct loop_timer *timer)
 }
 
 /* Call it when no owner of the block responds. Returns true if the read should give up, and false if the owners may be
- * restarting. We give up when no owner was reachable for LOST_MS, and a map of workers from that time shows all of them
- * down. The master has then had no contact for worker_down_ms, which is longer than a restart takes. */
+ * restarting. We give up when no owner was reachable for LOST_MS, and a map of workers that is at most that old shows
+ * all of them down. The master has then had no contact for worker_down_ms, which is longer than a restart takes. */
 static bool owners_are_down(struct client_fetch *f)
 {
     uint64_t now = clock_ns(), long_ns = LOST_MS * NS_PER_MS;

@@ -211,8 +211,8 @@ static bool is_read_once(const struct curvine_file *f)
     return f->inode->layout.size <= SMALL_BYTES && f->small_reads < SMALL_READS;
 }
 
-/* At the first read of a small file, returns the chunk of the memory cache that covers the whole file, and starts its
- * fetch. Otherwise returns NULL. */
+/* For the read that follows the open of a small file (CLIENT_READ_FIRST), returns the chunk of the memory cache that
+ * covers the whole file, and starts its fetch. Otherwise returns NULL. */
 static struct client_chunk *whole_small_file(struct client_io *io, bool is_local)
 {
     const bool is_small = io->inode->layout.size <= (is_local ? SMALL_BYTES : CLIENT_CHUNK_BYTES);
@@ -286,8 +286,8 @@ static void read_end(struct client_io *io)
      * shortened by a truncation of ours that is still in flight. */
     const bool doubts = io->error == -CV_DATA_DAMAGED && !io->doubted;
     io->doubted |= doubts;
-    /* Writers that pass the write lease around change the epoch all the time. So shortly after a notice of a change,
-     * restarts do not count against LAYOUTS_MAX. */
+    /* Writers that pass the write lease around change the epoch all the time. So a restart for a stale epoch does not
+     * count against LAYOUTS_MAX if a notice of a change came within the last second. */
     bool busy = io->error == -CV_STALE_EPOCH && clock_ns() - io->inode->layout.noticed_ns < NS_PER_S;
     if ((doubts || (moved && (busy || io->attempts++ < LAYOUTS_MAX))) && !io->expired) {
         io->error = 0;

@@ -41,7 +41,8 @@ struct client_worker *client_block_home(const struct client_block *b, enum block
  * attempt has ended. */
 void client_block_need(struct client_block *b, struct client_worker *w, uint64_t chunks, struct client_io *io,
                        void (*resume)(struct client_io *));
-/* Sends block_open for b to c->worker; c->rpc.done follows. Errors: -CV_NO_WORKER it cannot be reached now; -ENOMEM. */
+/* Sends block_open for b to c->worker; c->rpc.done follows. Errors: -CV_NO_WORKER it cannot be reached now; -EMFILE no
+ * further descriptor fits; -ENOMEM. */
 int client_block_open(struct client_block *b, struct client_local_call *c, uint64_t deadline_ns);
 /* Applies the response of block_open to b. Returns 0, the call's error, or why the response is unusable. If `wanted` is
  * false, b stays unchanged and the received descriptor is released. */
@@ -92,8 +93,8 @@ void client_map_unref(struct client_map *m);
 
 #define CLIENT_COPY_REQUEST_MS 500
 
-/* Returns whether the worker keeps a host copy, from its response to block_keep. An error counts as KEEP_NOT. Any
- * thread. */
+/* Returns the verdict in a response to block_keep: the worker keeps a host copy now, only if the owner is crowded, or
+ * not at all. An error counts as KEEP_NOT. Any thread. */
 enum block_keep client_copy_verdict(struct client_worker *w, int result, const struct rpc_frame *f);
 struct client_worker *client_copy_worker(struct curvine *cv); /* the worker that keeps host copies; NULL: none */
 /* Asks this host's worker whether it keeps a host copy of the block. Call it before reading the block from another

@@ -34,9 +34,8 @@ static int64_t size_of(const char *path, bool refreshes)
     if (fd < 0)
         return -errno;
     snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
-    const bool was_refused =
-        /* ENODATA comes from the daemon. Any other error, such as EROFS, means that the kernel refused the call. */
-        refreshes && removexattr(link, CVFS_PROBE_XATTR) < 0 && errno != ENODATA;
+    /* ENODATA comes from the daemon. Any other error, such as EROFS, means that the kernel refused the call. */
+    const bool was_refused = refreshes && removexattr(link, CVFS_PROBE_XATTR) < 0 && errno != ENODATA;
     (void)!access(path, F_OK); /* the name works only once, so this failing lookup makes the kernel free it */
     /* After a refusal, refresh by statx. Its result is the daemon's size even if the kernel has ignored that, so the
      * size is read again below. */

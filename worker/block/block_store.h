@@ -271,10 +271,9 @@ void block_store_set_heat(struct block_store *s, uint64_t inode, uint32_t index,
 
 struct block_usage {
     uint64_t bytes; /* the disk space that is accounted to the block */
-    uint32_t
-        /* Wall clock time of the block's last read or fetch. If the store has forgotten that: the last change of its
-         * file. */
-        used_s;
+    /* Wall clock time of the block's last read or fetch. If the store has forgotten that: the last change of its
+     * file. */
+    uint32_t used_s;
     bool warm;     /* eviction would spare some chunks of the block */
     bool exported; /* clients hold descriptors of the block's backing file */
     bool writing;  /* the block was not checksummed since its last write */

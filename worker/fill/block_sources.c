@@ -12,7 +12,9 @@
 #include "base/error.h"
 
 #define HOLDER_MS 1000
-#define OWNER_MS  3000 /* longer than HOLDER_MS, because giving up on the owner costs a second fetch from the store */
+/* The timeout of a query to the owner, and to any worker once the store has failed. It is longer than HOLDER_MS,
+ * because giving up then costs another request to the store. */
+#define OWNER_MS 3000
 
 static void query_sources(struct block_sources *s);
 static void search_next_workers(struct block_sources *s);

@@ -47,7 +47,7 @@ struct block_sources {
 
     /* The last resort, a search of all workers. The caller requests it by setting SEARCH_WANTED. */
     enum { SEARCH_NONE, SEARCH_WANTED, SEARCH_RUNS, SEARCH_DONE } search;
-    bool is_unsure;    /* the search of all workers has missed one that did not respond */
+    bool is_unsure;    /* the search of all workers has missed one that is down or did not respond */
     bool has_skipped;  /* slow workers were not queried */
     bool store_failed; /* the caller sets it when the store has failed, so that the slow workers are queried too */
 
@@ -66,8 +66,9 @@ struct block_sources {
 /* Start to find the sources. The state must be SOURCES_UNKNOWN. If it is not SOURCES_FOUND on return, found() runs
  * later. */
 void block_sources_find(struct block_sources *s);
-/* Also look for workers that have cached one of these identical files (meta_twins.h), unless that was done before. The
- * state must be SOURCES_FOUND. Completes like block_sources_find(). */
+/* Also look for workers that have cached one of these identical files (meta_twins.h). Does nothing the second time, for
+ * a written block, or if block_sources_may_wait(). The state must be SOURCES_FOUND. Completes like
+ * block_sources_find(). */
 void block_sources_find_twins(struct block_sources *s, const struct rec_twin *twins, uint32_t count);
 
 /* Query more workers: all if the caller has set SEARCH_WANTED, or the skipped slow ones if it has set store_failed. The

@@ -54,9 +54,8 @@ struct account {
     uint64_t used_ns, refused_ns;
     uint64_t credit_bytes, credit_files, unread_bytes;
     uint64_t reads, guesses, hits;
-    uint64_t minute,
-        /* The sizes of the directories that were read out of order in this minute, and in the one before. */
-        set_bytes[2];
+    /* set_bytes: the sizes of the directories that were read out of order in `minute`, and in the one before. */
+    uint64_t minute, set_bytes[2];
     struct earnings {
         uint64_t bytes, files;
     } pending;
@@ -362,9 +361,8 @@ static void guess(struct directory *d, struct account *a, const struct rec_sibli
         .chunks = bits_run(0, chunks_of(file->bytes)),
         .ahead = true,
         .guess = true,
-        .range_chunks =
-            /* The first files are needed soon, so fetch in small parallel ranges while little is in flight. */
-        chunks_of((uint32_t)((p->flying_bytes + file->bytes) / FLYING_MAX)),
+        /* The first files are needed soon, so fetch in small parallel ranges while little is in flight. */
+        .range_chunks = chunks_of((uint32_t)((p->flying_bytes + file->bytes) / FLYING_MAX)),
         .deadline_ns = clock_ns() + GUESS_NS,
         .home = p->o.loop,
         .done = prefetch_ended,
@@ -517,21 +515,20 @@ static void note_miss(struct fill_prefetch *p, const struct rec_block *b, uint64
     struct directory *d = note_read(p, a, directory, b->base_length);
     a->credit_files++;
     a->credit_bytes += b->base_length;
-    /* Start over at the directory's first large file, because our list of its names has only the small ones. */
+    /* The first miss of a large file resets the directory's state, because our list of its names has only the small
+     * files. */
     if (d && !d->large && !d->requesting && b->file_bytes > SMALL_BYTES) {
         d->large = true;
         d->wrapped = false;
         d->entries = 0;
         d->reads = 1;
     }
-    a->unread_bytes -=
-        /* Let the count of unread prefetched bytes decay, because eviction removes those that are never read. */
-        min(a->unread_bytes, (uint64_t)b->base_length / UNREAD_PART);
+    /* Let the count of unread prefetched bytes decay, because eviction removes those that are never read. */
+    a->unread_bytes -= min(a->unread_bytes, (uint64_t)b->base_length / UNREAD_PART);
     if (!d || d->requesting || a->reads < FIRST_READS || (a->refused_ns && a->refused_ns + FORGET_NS > a->used_ns))
         return;
-    const bool trusted =
-        /* If most prefetches were read, prefetch in a new directory from its first miss on. */
-        a->hits >= FIRST_READS && 4 * a->hits >= 3 * a->guesses;
+    /* If most prefetches were read, prefetch in a new directory from its first miss on. */
+    const bool trusted = a->hits >= FIRST_READS && 4 * a->hits >= 3 * a->guesses;
     const bool in_order = skip_to(d, b->inode);
     d->shuffled |= d->entries && !in_order;
     d->misses += d->entries && !in_order;
@@ -592,7 +589,7 @@ static void undo_hit(struct fill_prefetch *p, const struct rec_block *b, uint64_
     struct directory *d = *place_of(p, directory);
     h->inode = 0;
     a->hits -= a->hits > 0;
-    /* twice, because another prefetch may have taken the space that the hit had released. */
+    /* Count the bytes as unread twice, because another prefetch may have taken the space that the hit had released. */
     a->unread_bytes += 2ull * b->base_length;
     a->credit_bytes -= min(a->credit_bytes, 2 * (uint64_t)b->base_length);
     a->credit_files -= min(a->credit_files, (uint64_t)2);
@@ -618,7 +615,7 @@ void fill_prefetch_missed(struct fill_prefetch *p, const struct rec_block *b, co
 }
 
 /* Count the read of a prefetched file. It refunds the file's cost to the budget, earns the same amount again, and
- * widens the window. */
+ * widens the window. For a large file, both amounts are only pending. */
 static void note_hit(struct fill_prefetch *p, const struct hit *h)
 {
     struct account *a = account_of(p, h->attachment);

@@ -17,7 +17,7 @@
  * block, and the credit from guessed large files is *pending* until a reader does so with the next uncached one. So a
  * program that starts to read only headers soon has no credit.
  *
- * Owner: the background loop, except for fill_prefetch_used().
+ * Owner: the background loop, unless noted.
  */
 #pragma once
 
@@ -55,5 +55,5 @@ void fill_prefetch_used(struct fill_prefetch *p, const struct rec_block *b);
  * functions charge its bytes to its first reader. Any thread. */
 void fill_prefetch_charge(struct fill_prefetch *p, const struct rec_block *b); /* call when the prefetch's GET begins */
 bool fill_prefetch_has_charge(const struct fill_prefetch *p, const struct rec_block *b);
-/* Returns the bytes, only once. */
+/* Returns the block's prefetched bytes to the first reader that calls it, and 0 to all others. */
 uint32_t fill_prefetch_take_charge(struct fill_prefetch *p, const struct rec_block *b);

@@ -17,8 +17,8 @@ struct host_copies *host_copies_free(struct host_copies *c);
 
 /* Count bytes that a client has read from other hosts without sending block_keep. */
 void host_copies_skip(struct host_copies *c, uint64_t bytes);
-/* Returns whether this worker keeps a host copy of the block that a client's block_keep names. here: the first bytes
- * that the reader needs are already cached. */
+/* Decides a client's block_keep: this worker keeps a host copy of the block now, only if its owner is crowded, or not
+ * at all. here: the first bytes that the reader needs are already cached. */
 enum block_keep host_copies_judge(struct host_copies *c, const struct msg_block_keep *m, bool here);
 
 /* Count these chunks as a host copy before they are fetched. Drops the least recently used copies if they need the

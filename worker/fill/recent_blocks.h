@@ -23,7 +23,8 @@ struct recent_blocks {
 int recent_blocks_init(struct recent_blocks *t);  /* Errors: -ENOMEM */
 void recent_blocks_fini(struct recent_blocks *t); /* frees the entries */
 
-/* Find or add the key's entry, and make it the most recently used. NULL: it is not found, or memory is short. */
+/* The next two find and add the key's entry, and make it the most recently used. NULL: it is not found, or memory is
+ * short. */
 void *recent_blocks_find(struct recent_blocks *t, const struct block_key *key);
 void *recent_blocks_add(struct recent_blocks *t, const struct block_key *key, size_t size); /* the entry is zeroed */
 

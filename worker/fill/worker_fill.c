@@ -18,7 +18,7 @@
 #include "worker/fill/worker_flight.h"
 
 #define GET_MS_MIN 1000   /* a range fetch gets at least this long, even if the request's deadline is nearer */
-#define GET_MS_MAX 120000 /* the longest timeout of a range fetch */
+#define GET_MS_MAX 120000 /* the latest deadline of a range fetch; one that makes progress may outlast it */
 #define POLL_MS    100    /* interval between checks of a fetch's progress, for BLOCK_PATIENT */
 #define PASSED_MAX 16     /* readers that may bypass one range fetch; further readers wait for it */
 
@@ -156,8 +156,8 @@ static void let_readers_bypass(struct flight *f)
 
 /* ---- the steps of fetching a block ---- */
 
-/* Ask the master which object has the block, but only if no peer has a wanted chunk. So blocks can be copied from peers
- * even while no master responds. */
+/* Ask the master which object has the block, but only if some wanted chunk is at none of the peers. So blocks can be
+ * copied from peers even while no master responds. */
 static void request_origin(struct flight *f)
 {
     uint64_t wanted = 0, deadline_ns = 0;

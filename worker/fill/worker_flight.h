@@ -151,8 +151,8 @@ struct worker_fill {
 /* --- worker_run.c, worker_direct.c. Errors: -ENOMEM --- */
 int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind kind, uint64_t deadline_ns,
             void (*left)(struct flight *f));
-/* Returns when the range fetch last received bytes; 0: never. While it is still queued, returns when its store last
- * responded to any request. */
+/* Returns when the range fetch last made progress; 0: never. While a fetch from the store is still queued, returns when
+ * any request to that store last made progress. */
 uint64_t run_progress_ns(const struct run *r);
 /* Cancel the GET of a range fetch that has skipped slow peers, if one of the peers has its next chunk. New fetches then
  * take over. */

@@ -22,8 +22,9 @@
 #include "worker/fill/worker_flight.h"
 #include "attachment/object_growth.h"
 
-/* A GET that was sent late continues past its deadline until it has been silent for this long. Otherwise its reader
- * would retry, and a slow store would start over each time. This is half of a reader's timeout. */
+/* A GET continues past its deadline until it has been silent for this long. Otherwise one that was sent late would
+ * fail, its reader would retry, and a slow store would start over each time. This is half of a reader's default
+ * timeout. */
 #define RESPONSE_MS 15000
 #define PULL_MS     2000 /* a fetch from a peer gets at least this long */
 
@@ -420,8 +421,9 @@ static void on_chunk(struct block_pull *p, struct ufs_piece *piece, uint64_t mis
     run_advance(r);
 }
 
-/* Returns whether a peer's error fails the fetch, with no other source tried. That is so when the block's owner passes
- * on an error of the under file system. Otherwise every reader's host would try the failing store itself. */
+/* Returns whether a peer's error fails the fetch, with no other source tried. That is so for any error of the block's
+ * owner, unless the owner is gone or its response is damaged. Otherwise every reader's host would try a failing store
+ * itself. */
 static bool is_final(const struct run *r, int e)
 {
     return r->source.kind == SOURCE_OWNER && e != -CV_UNREACHABLE && e != -CV_CLOSED && e != -CV_STOPPING &&

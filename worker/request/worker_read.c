@@ -128,9 +128,8 @@ static void respond_from_file(struct worker_request *q, const uint8_t *crcs, uin
                                         .crcs = {(const char *)crcs, 4 * n},
                                         .missed = worker_request_missed(q)};
     count_sent(q, q->length, true);
-    q->release =
-        /* A file that ends early is sent as zeros; the client's CRC check then asks us to verify. */
-        (struct rpc_release){.run = file_sent, .or_zeros = true};
+    /* A file that ends early is sent as zeros; the client's CRC check then asks us to verify. */
+    q->release = (struct rpc_release){.run = file_sent, .or_zeros = true};
     rpc_respond_file(q->rpc, 0, msg_block_read_response_desc(), &a, q->read.fd, q->read.fd_offset, q->length,
                      &q->release);
 }

@@ -71,8 +71,8 @@ struct worker_peer {
     struct worker_memory *memory;         /* NULL: the connection has no shared memory */
     char client[HISTORY_CLIENT_MAX];      /* a description of the client, for people */
     char program[SLOW_PROGRAM_SIZE];
-    /* The block whose block_open was refused to make the client close its idle descriptors. Its next block_fill gets
-     * -CV_NO_SPACE. inode 0: none. */
+    /* The block whose block_open was refused to make the client close its idle descriptors. The reader's next
+     * block_fill for it gets -CV_NO_SPACE (ends_recall()). inode 0: none. */
     struct block_key recalled;
 };
 

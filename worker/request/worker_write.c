@@ -423,8 +423,8 @@ static void fill_filled(struct worker_request *q, int r)
 }
 
 /* Returns whether this fill follows a block_open that was refused to make the client close its idle descriptors
- * (worker_open.c). The caller then refuses the fill too. A fill of a whole block never counts: it may be for
- * curvine_extents(), which cannot fall back to reading by message. */
+ * (worker_open.c). The caller then refuses the fill too. Read-ahead, loads, pins and host copies never count. Nor does
+ * a fill of a whole block: it may be for curvine_extents(), which cannot fall back to reading by message. */
 static bool ends_recall(struct worker_request *q)
 {
     struct worker_peer *peer = rpc_peer_user(q->rpc->peer);

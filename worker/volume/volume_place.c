@@ -248,9 +248,8 @@ int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool t
         if (r == 0 && counts(c) && (!best || is_better(c, best)))
             best = c;
     }
-    bool undecided =
-        /* An arriving copy may be invalid, if its source is a missing volume. */
-        best && best->found.role == BLOCK_ARRIVING && v->missing;
+    /* An arriving copy may be invalid, if its source is a missing volume. */
+    bool undecided = best && best->found.role == BLOCK_ARRIVING && v->missing;
     if (r == 0 && undecided)
         r = -CV_DATA_DAMAGED;
     if (r == 0 && tidy)

@@ -411,10 +411,8 @@ bool worker_route_may_move(const struct worker_route *r)
 uint64_t worker_route_wrote(struct worker_route *r, uint64_t bytes)
 {
     struct volume *vol = r->route->volume;
-    uint64_t boot =
-        /* Read the boot id before checking the volume: a later failure then changes the id, which the writer
-         * notices. */
-        worker_volumes_boot(vol->all, r->route->inode);
+    /* Read the boot id before checking the volume: a later failure then changes the id, which the writer notices. */
+    uint64_t boot = worker_volumes_boot(vol->all, r->route->inode);
     vol->taken_bytes += bytes;
     return volume_is_out(vol) ? vol->all->boot ^ 2 : boot;
 }

@@ -4,10 +4,10 @@
 
 #include "worker/block/state/block_state.h"
 
-/* Drop chunks of a claimed block: from memory, then from the index (synced), then from the disk. With the last
- * chunk, the block's row and file go too. The caller ensures that nobody fills, writes or needs the chunks. An
- * exported file is dropped as a whole. Errors: -CV_BUSY somebody reads the block, or its exported file cannot be
- * dropped now. BLOCKING. */
+/* Drop chunks of a claimed block: from memory, then from the index (synced), then from the disk. With the last chunk of
+ * a clean block, its row goes too, unless it has an epoch to keep. The backing file goes with its last block. The
+ * caller ensures that nobody fills, writes or needs the chunks. An exported file is dropped as a whole. Errors:
+ * -CV_BUSY somebody reads the block, or its exported file cannot be dropped now. BLOCKING. */
 int block_drop(struct block_store *s, struct block *b, uint64_t chunks);
 
 /* Drop all chunks of a cached version that a writer cannot build on, as block_drop() does. An exported file cannot be

@@ -333,9 +333,9 @@ static uint64_t freed_with(const struct pass *p, uint64_t more)
     return p->freed.now + more + (p->hard ? p->freed.later : 0);
 }
 
-/* Run the eviction clock until at least `bytes` are freed, or further rounds would free nothing. With `hard`, it then
- * evicts all clean data that it can, and also counts space that is free only when clients close their files. p->in_use
- * says whether clean data stayed. evict_lock held. */
+/* Run the eviction clock until at least `bytes` are freed, or further rounds would free nothing. With `hard`, it
+ * continues in the second case, with the last resorts of pass.hard, and also counts space that is free only when
+ * clients close their files. p->in_use says whether clean data stayed. evict_lock held. */
 static int run_hand(struct block_store *s, uint64_t bytes, bool hard, struct pass *p)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();

@@ -55,7 +55,7 @@ static int evict_and_reserve(struct block_store *s, uint64_t bytes, enum block_s
 }
 
 /* Evict so that `bytes` of clean data fit without using the space that must stay free in the file system
- * (options.reserve_bytes). Returns whether they fit now. */
+ * (options.reserve_percent or reserve_bytes). Returns whether they fit now. */
 static bool fits_beside_reserve(struct block_store *s, uint64_t bytes)
 {
     struct waiter w;

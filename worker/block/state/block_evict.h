@@ -111,8 +111,8 @@ static inline bool block_cooling_pass(struct block_cooling *c, uint64_t bytes)
 /* ---- loops: repeated scans of more data than fits ---- */
 
 #define BLOCK_LOOP_COLD_PERCENT 3u
-/* A fetched chunk counts as evicted before (*returning*) until this many times the capacity has been evicted after
- * it. */
+/* An evicted chunk that is fetched again counts as *returning*, unless over this many times the capacity was evicted in
+ * between. */
 #define BLOCK_LOOP_CAPACITIES 4u
 
 struct block_loop {
@@ -160,8 +160,8 @@ static inline void block_cooling_apply(const struct block_loop *l, struct block_
 
 /* Choose the share of warm blocks to cool in the next round of the eviction clock. The further the last round has
  * missed its aim of cold data, the more the next one cools. During repeated scans (a loop), each replacement costs a
- * hit. So the clock then cools only half of what is missing, ignores small misses, and after cooling waits to see what
- * the next round frees. */
+ * hit. So the clock then cools only half of what is missing, ignores a shortfall of up to half the aim, and after
+ * cooling waits to see what the next round frees. */
 static inline void block_cooling_round(struct block_cooling *c, struct block_loop *l)
 {
     const bool loops = block_loop_is_on(l);

@@ -366,9 +366,8 @@ static int sync_data(struct block_store *s, struct block_file *f, bool always)
         return 0;
     }
     f->syncing = true;
-    f->changes +=
-        /* Count an earlier process's writes to a bundle as one change, so that one sync serves all its entries. */
-        !f->changes && f->type == BLOCK_FILE_BUNDLE;
+    /* Count an earlier process's writes to a bundle as one change, so that one sync serves all its entries. */
+    f->changes += !f->changes && f->type == BLOCK_FILE_BUNDLE;
     uint32_t changes = f->changes;
     pthread_mutex_unlock(&s->lock);
     int r = block_io_sync(f->fd);

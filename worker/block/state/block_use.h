@@ -43,8 +43,8 @@ bool block_use_keeps_old(struct block_store *s, uint64_t id, uint64_t bytes);
 bool block_use_is_beyond_round(const struct block_store *s, uint64_t id);
 
 /* The eviction clock calls this for a clean block that is not in memory, in the file with this id. Returns whether to
- * spare the block because its file was created during this round, so that older data goes first. evict_lock held
- * too. */
+ * spare the block because its file was created during this round, so that older data goes first. That happens only
+ * while the store overflows and is not in a loop. evict_lock held too. */
 bool block_use_keeps_new(struct block_store *s, uint64_t id, uint64_t bytes);
 
 /* Call it when the eviction clock has finished a round. evict_lock held too. */
