@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* These tests use RocksDB, so they do not run under the thread sanitizer. */
+/* RocksDB inside, so not for the thread sanitizer. */
 /* Tests eviction beside readers: a reader that arrives at each I/O call of an eviction, and files that clients have
  * open. */
 #include "tests/unit/block/block_test.h"
