@@ -154,7 +154,8 @@ static bool all_refuse(const struct cluster_view *m)
     return n == m->count;
 }
 
-/* Reports the first refusal of a master. Returns CLI_OK if there is none. */
+/* Reports the error of the first master that has refused the handshake, and keeps it in v->refusal. Returns CLI_OK if
+ * no master has refused. */
 static int report_refusal(struct cli *cli, struct cluster_view *v)
 {
     for (const struct master_says *m = v->list; m < v->list + v->count; m++)

@@ -39,7 +39,7 @@ struct cluster_view {
     struct master_says list[MASTERS_MAX];
     uint32_t count, responses;        /* the first `count` masters are polled for their status */
     uint32_t known;                   /* count, plus the masters that cv has learned from the journals */
-    int refusal;                      /* the error that cluster_view_poll() has reported, or 0 */
+    int refusal;                      /* the refusal of a handshake that cluster_view_poll() has reported, or 0 */
     uint64_t took_ns;                 /* the duration of the last poll */
     const struct master_says *leader; /* NULL: no master claims to lead */
     /* A second leader, in an incarnation of the cluster that the leader's has superseded; or NULL. */
@@ -52,7 +52,8 @@ struct cluster_view {
 int cluster_view_open(struct cli *cli, struct cluster_view *v);
 
 /* Opens the view and polls all masters. While there is no leader, it retries for up to patience_ms, unless the cluster
- * is stopped. Returns CLI_OK even if no master responds. Reports a bad configuration or a refused key. */
+ * is stopped. Reports a bad configuration, and a refused handshake unless another master responds. Otherwise returns
+ * CLI_OK, even if no master responds. */
 int cluster_view_poll(struct cli *cli, uint32_t patience_ms, struct cluster_view *v);
 /* Opens the view and polls once, for half a second at most. */
 int cluster_view_glance(struct cli *cli, struct cluster_view *v);

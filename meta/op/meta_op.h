@@ -22,7 +22,8 @@ int object_record_outdate(struct run *u, const struct meta_inode *i, struct buf 
 #define PUT_RECORD_BYTES(record) (PUT_NAME_BYTES + 16ull + (record).n)
 
 /* If the caller may open this file without a handle, this leases its catalog entry (meta_op_catalog.c). *ret then gets
- * a list of that one catalog_single, which replaces the request's data. Errors: -CV_NOT_PREPARED. */
+ * a list of that one catalog_single. The list overwrites the request's buffer `data`, so no other field of the response
+ * may point into that. Errors: -CV_NOT_PREPARED. */
 int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use,
                           struct wire_list *ret);
 

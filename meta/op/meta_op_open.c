@@ -121,7 +121,8 @@ static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, st
 static int open_without_handle(struct run *u, const struct meta_inode *i)
 {
     struct msg_open_response *a = &u->q->response.open;
-    a->layout = (struct rec_layout){0}; /* it points into the response's data, which the single overwrites */
+    /* Clear the layout, because it points into the request's buffer `data`, which the next call overwrites. */
+    a->layout = (struct rec_layout){0};
     int r = catalog_append_single(u, i, u->q->message.open.single, &a->single);
     if (a->single.count) {
         attr_fill(u, &a->attr, i);
