@@ -165,17 +165,17 @@ TEST_TIMEOUT(a_scan_beside_a_hot_set_hits_within_two_points_of_s3_fifo, 120)
     compare(&(struct trace){"hot set of 70 %", SLOTS * 7 / 10});
 }
 
-TEST_TIMEOUT(so_does_a_hot_set_that_moves, 120)
+TEST_TIMEOUT(a_moving_hot_set_hits_within_two_points_of_s3_fifo, 120)
 {
     compare(&(struct trace){"hot set that moves", SLOTS * 7 / 10, .moves = true});
 }
 
-TEST_TIMEOUT(so_does_a_skewed_hot_set_of_twice_the_cache, 120)
+TEST_TIMEOUT(a_skewed_hot_set_of_twice_the_cache_hits_within_two_points_of_s3_fifo, 120)
 {
     compare(&(struct trace){"skewed, twice the cache", 2 * SLOTS, .skewed = true});
 }
 
-TEST_TIMEOUT(so_do_small_files_in_segments, 120)
+TEST_TIMEOUT(small_files_in_segments_hit_within_two_points_of_s3_fifo, 120)
 {
     compare(&(struct trace){"small files", SLOTS * 7 / 10, .packed = true});
 }
@@ -216,7 +216,7 @@ TEST_TIMEOUT(epochs_over_too_much_data_keep_a_stable_part_until_a_new_data_set_c
     keeps_a_stable_part(false);
 }
 
-TEST_TIMEOUT(so_do_epochs_over_small_files_in_segments, 120)
+TEST_TIMEOUT(epochs_over_too_many_small_files_keep_a_stable_part, 120)
 {
     keeps_a_stable_part(true);
 }
@@ -242,7 +242,7 @@ TEST_TIMEOUT(epochs_keep_their_hits_with_a_twentieth_of_the_blocks_in_memory, 12
     keeps_a_stable_part_beyond_memory(false);
 }
 
-TEST_TIMEOUT(so_do_epochs_over_segments_with_a_twentieth_in_memory, 120)
+TEST_TIMEOUT(epochs_over_small_files_keep_their_hits_with_a_twentieth_of_the_blocks_in_memory, 120)
 {
     keeps_a_stable_part_beyond_memory(true);
 }

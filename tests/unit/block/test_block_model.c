@@ -191,7 +191,7 @@ TEST(block_model_random_changes_keep_content_and_charges_right)
     run_model(test_new(CAPACITY), SEEDS);
 }
 
-TEST(so_they_do_with_pages_of_64_kib)
+TEST(block_model_random_changes_keep_content_and_charges_right_with_pages_of_64_kib)
 {
     struct block_identity_options identity = test_identity;
     identity.page_bytes = 65536;

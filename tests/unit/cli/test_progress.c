@@ -90,7 +90,7 @@ TEST(a_hundred_percent_means_that_all_is_done)
     ck_assert_ptr_nonnull(strstr(line(&v, PROGRESS_LINES, 0, false, true), "100%"));
 }
 
-TEST(plain_and_json_lines)
+TEST(progress_prints_as_a_plain_line_or_as_json)
 {
     ck_assert_str_eq(line(&half, PROGRESS_LINES, 0, true, true),
                      "load: 50%, 1200/3000 files, 1.50/3.00 GiB, 512 MiB/s, ETA 3s");

@@ -90,7 +90,7 @@ TEST(a_sample_from_another_host_takes_one_message_and_no_job_of_the_control_loop
     read_samples(false);
 }
 
-TEST(so_does_one_from_this_host)
+TEST(a_sample_from_this_host_takes_one_message_and_no_job_of_the_control_loop)
 {
     read_samples(true);
 }
@@ -218,7 +218,7 @@ TEST(a_read_in_flight_leaves_a_worker_that_the_leader_calls_sick)
     read_while_blamed(blame_in_map);
 }
 
-TEST(and_one_that_other_reads_have_found_slow)
+TEST(a_read_in_flight_leaves_a_worker_that_other_reads_have_found_slow)
 {
     read_while_blamed(blame_here);
 }
@@ -377,7 +377,7 @@ TEST(a_release_waits_for_a_read_on_a_data_loop)
     release_during_read(open_light());
 }
 
-TEST(and_for_a_read_of_an_ordinary_file)
+TEST(a_release_waits_for_a_read_of_an_ordinary_file)
 {
     begin(false);
     release_during_read(rig_open_file(cv, 0, O_RDONLY));

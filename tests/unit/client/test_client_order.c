@@ -93,7 +93,7 @@ TEST(a_slow_first_piece_leaves_no_zeros_in_place_of_another_when_a_volume_fails)
     lose_block_under_first_piece(0);
 }
 
-TEST(nor_the_bytes_of_the_bucket)
+TEST(a_slow_first_piece_leaves_no_bytes_of_the_bucket_in_place_of_another_when_a_volume_fails)
 {
     lose_block_under_first_piece(RIG_BLOCK);
 }
@@ -135,7 +135,7 @@ TEST(a_piece_goes_when_the_one_before_it_has_given_up_on_the_master)
     give_up_first_piece(&rig.refuse_grants);
 }
 
-TEST(or_on_the_worker)
+TEST(a_piece_goes_when_the_one_before_it_has_given_up_on_the_worker)
 {
     give_up_first_piece(&rig.workers[0].trouble[WRITES]);
 }
@@ -333,7 +333,7 @@ TEST(fsync_fails_once_if_the_worker_has_lost_a_block)
     end_file(cv, f);
 }
 
-TEST(but_not_if_another_client_has_truncated_it_away)
+TEST(fsync_succeeds_if_another_client_has_truncated_the_lost_block_away)
 {
     begin(0);
     ck_assert_int_eq(curvine_pwrite(f, part, PART, 0), PART);

@@ -96,7 +96,7 @@ TEST(a_pread_takes_another_replica_when_its_own_is_punched_meanwhile)
     end_file(cv, f);
 }
 
-TEST(so_does_a_read_on_the_loop)
+TEST(a_read_on_the_loop_takes_another_replica_when_its_own_is_punched_meanwhile)
 {
     begin();
     meanwhile = drop_replica;
@@ -198,7 +198,7 @@ TEST(a_piece_of_a_replica_keeps_its_bytes_when_the_replica_is_punched)
     expect_piece_outlives_punch();
 }
 
-TEST(so_does_a_piece_of_a_cached_file_that_may_be_written)
+TEST(a_piece_of_a_writable_cached_file_keeps_its_bytes_when_the_file_is_punched)
 {
     begin_cached(false);
     expect_piece_outlives_punch();

@@ -56,7 +56,7 @@ TEST(a_write_succeeds_without_a_replica_only_when_the_master_has_marked_it)
     end_file(cv, f);
 }
 
-TEST(so_does_an_fsync)
+TEST(an_fsync_succeeds_without_a_replica_only_when_the_master_has_marked_it)
 {
     begin(false);
     refuse(second, MSG_block_sync, 1000);

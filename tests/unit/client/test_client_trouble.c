@@ -385,7 +385,7 @@ TEST(fsync_goes_on_without_a_replica_that_lost_its_power_after_a_renewal)
     ck_ok(fsync_after_renewal(false));
 }
 
-TEST(but_not_if_that_replica_may_have_been_the_source_of_a_copy)
+TEST(fsync_fails_if_a_replica_that_lost_its_power_may_have_been_the_source_of_a_copy)
 {
     ck_error(fsync_after_renewal(true), -CV_WRITES_LOST);
 }

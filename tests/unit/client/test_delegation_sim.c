@@ -469,7 +469,7 @@ TEST_TIMEOUT(every_answer_is_the_one_that_a_leader_would_give, 300)
     holds_with("own_log_bytes=131072");
 }
 
-TEST_TIMEOUT(also_with_tiny_bounds, 300)
+TEST_TIMEOUT(every_response_is_the_one_that_a_leader_would_give_with_tiny_bounds, 300)
 {
     holds_with("own_bytes=4096,own_changes=3,own_message_changes=2,meta_own_ids=2,own_idle_ms=100");
 }

@@ -285,12 +285,12 @@ TEST(no_view_shows_what_an_answered_change_has_outdated)
     holds_with("meta_lease_holders=64");
 }
 
-TEST(the_rule_holds_in_shared_hot_directories)
+TEST(no_view_shows_outdated_metadata_in_shared_hot_directories)
 {
     holds_with("meta_lease_holders=2");
 }
 
-TEST(the_rule_holds_when_tables_and_queues_are_full)
+TEST(no_view_shows_outdated_metadata_when_tables_and_queues_are_full)
 {
     holds_with("meta_lease_bytes=1024,meta_notice_bytes=512,client_view_inodes=3,client_view_names=4");
 }

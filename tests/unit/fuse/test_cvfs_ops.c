@@ -55,7 +55,7 @@ static bool answer_times(struct curvine_request *q)
     return true;
 }
 
-TEST(times_before_1970_and_after_2262)
+TEST(times_before_1970_are_kept_and_those_beyond_64_bits_of_nanoseconds_are_clamped)
 {
     static const struct {
         int64_t s;

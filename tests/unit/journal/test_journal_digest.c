@@ -45,7 +45,7 @@ static void forge(struct journal_store *s, uint64_t index)
     journal_read_fini(&read);
 }
 
-TEST(equal_logs_come_to_the_same_and_others_do_not)
+TEST(equal_logs_have_the_same_digest_and_other_ranges_do_not)
 {
     struct journal_store *a = make_log(test_dir("a")), *b = make_log(test_dir("b"));
     struct journal_digest x, y;

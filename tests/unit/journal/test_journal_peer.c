@@ -243,7 +243,7 @@ TEST(three_voters_over_tcp_elect_one_and_replicate)
     elect_and_replicate(LOOP_AUTO);
 }
 
-TEST(and_so_they_do_on_epoll)
+TEST(three_voters_over_tcp_elect_one_and_replicate_on_epoll)
 {
     elect_and_replicate(LOOP_EPOLL);
 }

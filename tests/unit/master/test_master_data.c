@@ -501,7 +501,7 @@ static int silent_service(char *url, size_t size)
     return s;
 }
 
-TEST(master_stops_while_an_under_file_system_does_not_response)
+TEST(master_stops_while_an_under_file_system_does_not_respond)
 {
     struct cluster k;
     cluster_init(&k);

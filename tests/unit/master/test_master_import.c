@@ -47,7 +47,7 @@ static struct collected names_of(const char *const *keys)
     return c;
 }
 
-TEST(import_names_of_objects_beside_directories)
+TEST(import_escapes_the_name_of_an_object_beside_a_directory_of_that_name)
 {
     const char *const keys[] = {"a", "a!", "a!/", "a-b", "a-b!", "a/", "a0", "b/", NULL};
     struct collected c = names_of(keys);
@@ -55,7 +55,7 @@ TEST(import_names_of_objects_beside_directories)
     ck_assert_uint_eq(c.skipped, 0);
 }
 
-TEST(import_names_that_cannot_be)
+TEST(import_escapes_or_skips_keys_that_are_no_valid_names)
 {
     char large[400] = {0};
     memset(large, 'x', 300);
@@ -379,7 +379,7 @@ TEST(import_removes_a_known_name_that_is_gone)
     rig_fini(&k);
 }
 
-TEST(import_requests_again_for_who_wants_a_later_response)
+TEST(import_queries_the_store_again_for_a_caller_that_needs_a_later_response)
 {
     struct rig k;
     rig_init(&k);

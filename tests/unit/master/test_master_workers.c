@@ -376,7 +376,7 @@ TEST(a_nearly_full_worker_is_the_last_choice_for_blocks_and_repairs)
     master_workers_free(w);
 }
 
-TEST(workers_are_chosen_near_first_and_only_when_they_response)
+TEST(workers_are_chosen_near_first_and_only_when_they_respond)
 {
     struct master_workers *w = workers_new();
     struct buf texts = {0};

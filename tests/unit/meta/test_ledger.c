@@ -447,7 +447,7 @@ TEST_TIMEOUT(a_marker_above_the_swapped_directory_costs_no_checkpoint, 600)
     ck_assert_str_eq(live(pointing, 35), ""); /* a renamed file is recorded before the removal of the file at its key */
 }
 
-TEST_TIMEOUT(that_marker_arrives_although_the_job_swaps_faster_than_the_line, 600)
+TEST_TIMEOUT(a_marker_above_the_swapped_directory_arrives_although_the_job_swaps_faster_than_the_line, 600)
 {
     alone_and_with_neighbours(outrun_pointing, "1");
 }

@@ -48,7 +48,7 @@ SCHEDULE(an_overwritten_table_never_shows_its_marker_beside_both_versions)
     expect_files(w, "t/c t/d t/_SUCCESS");
 }
 
-SCHEDULE(nor_if_its_new_marker_has_replaced_the_deletion_of_the_old_one)
+SCHEDULE(a_table_never_shows_both_versions_when_its_new_marker_replaces_the_deletion_of_the_old_one)
 {
     makes(w, "other/"), saves_first(w, "t/", "_SUCCESS");
     saves(w, strcpy(promised.endless, "other/video"), 2);
@@ -73,7 +73,7 @@ SCHEDULE(a_swapped_checkpoint_arrives_beside_the_old_one_first)
     EXPECT(w, newest_checkpoint(w) == 2 && !promised.flush_ns, "the new one has not arrived");
 }
 
-SCHEDULE(a_marker_above_it_waits_for_the_end_of_the_detour)
+SCHEDULE(a_marker_above_a_swapped_checkpoint_waits_until_that_has_left_its_temporary_prefix)
 {
     saves_first(w, "last/", ".metadata");
     swaps(w);

@@ -289,7 +289,7 @@ SCHEDULE(a_restart_that_empties_an_unsent_log_holds_back_no_later_marker_or_dele
     EXPECT(w, !promised.flush_ns, "a flush waits for the log");
 }
 
-SCHEDULE(nor_does_it_without_markers_or_after_a_crash)
+SCHEDULE(a_restart_that_empties_an_unsent_log_holds_back_no_deletion_without_markers_or_after_a_crash)
 {
     stored(w, "1");
     restarts_with_unsent_log(w, "output", 1), restarts_with_unsent_log(w, "train.log", 2);

@@ -197,7 +197,7 @@ static uint64_t read_in_crowd(unsigned files_a_second)
     return crowd.requests / ASKERS;
 }
 
-TEST(their_requests_do_not_grow_with_their_read_rate)
+TEST(the_requests_of_catalog_holders_do_not_grow_with_their_read_rate)
 {
     ck_assert_uint_le(read_in_crowd(10), 6);
     ck_assert_uint_le(read_in_crowd(10000), 6);
@@ -269,7 +269,7 @@ TEST(a_removal_waits_until_the_holders_have_answered)
     end();
 }
 
-TEST(it_waits_one_lease_for_a_silent_holder_which_can_still_tell_its_open_file)
+TEST(a_removal_waits_one_lease_for_a_silent_holder_which_can_still_report_its_open_file)
 {
     const uint64_t file = begin_removal();
     g.as_of_ns += table.session_ns;
@@ -317,7 +317,7 @@ TEST(an_unchanged_object_opens_as_a_read_for_those_who_may_read_it)
     end();
 }
 
-TEST(a_writable_one_does_so_only_on_request_and_its_removal_then_waits_for_a_recall)
+TEST(a_writable_object_opens_as_a_read_only_on_request_and_its_removal_then_waits_for_a_recall)
 {
     begin_in_mode(ATTACHMENT_FS);
     const uint64_t file = list_file(top, 1);
@@ -420,7 +420,7 @@ static bool covers(uint32_t uid, uint32_t group, uint64_t subtree, uint64_t aske
 #define CHANGE(...)                                                                                                    \
     ck_assert_int_eq(SEND(&g, __VA_ARGS__) ? (g.as_of_ns += table.session_ns, SEND(&g, __VA_ARGS__)) : 0, 0)
 
-TEST(an_answer_covers_the_private_files_of_its_user_and_no_others)
+TEST(an_authorization_covers_the_private_files_of_its_user_and_no_others)
 {
     begin_in_mode(ATTACHMENT_FS);
     struct meta_import_name names[] = {{.name = TEXT("a")}, {.name = TEXT("b"), .mode = S_IFREG | 0640}};
@@ -433,7 +433,7 @@ TEST(an_answer_covers_the_private_files_of_its_user_and_no_others)
     end();
 }
 
-TEST(it_covers_no_file_whose_grandparent_has_left_the_subtree)
+TEST(an_authorization_covers_no_file_whose_grandparent_has_left_the_subtree)
 {
     begin_in_mode(ATTACHMENT_FS);
     const uint64_t team = list_directories(top, 2), first = list_directories(team, 2);
@@ -612,7 +612,7 @@ static uint64_t resolved(const char *name)
     return inode;
 }
 
-TEST(it_resolves_readable_objects_also_from_the_database_and_workers_then_get_the_rights_to_their_neighbours)
+TEST(a_renewal_resolves_readable_objects_from_the_database_and_workers_get_the_rights_to_their_neighbours)
 {
     begin();
     struct meta_import_name names[] = {{.name = TEXT("a"), .size = 1},

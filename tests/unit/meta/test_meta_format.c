@@ -259,7 +259,7 @@ static int decode_state(struct text v)
     return meta_state_decode(v, &s);
 }
 
-TEST(meta_format_dentry)
+TEST(meta_format_dentry_has_these_bytes_and_comes_back)
 {
     uint8_t row[16];
     struct meta_dentry back;
@@ -271,7 +271,7 @@ TEST(meta_format_dentry)
     exact(row, n, decode_dentry, true);
 }
 
-TEST(meta_format_extent)
+TEST(meta_format_extent_comes_back_and_too_many_replicas_are_refused)
 {
     uint8_t row[128];
     struct meta_extent e = {9, 1ull << 40, 4096, META_REPLICAS_MAX, {1, 2, 3, 4, 5, 6, 7, ~0ull}, 0}, back;
@@ -307,7 +307,7 @@ TEST(meta_format_extent_with_holes_is_of_another_version)
     ck_assert_int_eq(decode_extent(bytes(row, sizeof(holes))), -CV_FORMAT_TOO_NEW);
 }
 
-TEST(meta_format_extent_with_a_stale_replica)
+TEST(meta_format_extent_with_a_stale_replica_comes_back)
 {
     struct meta_extent e = {.version = 5, .epoch = 5, .valid_length = 9, .replica_count = 1, .replicas = {7}}, back;
     uint8_t row[META_EXTENT_MAX];
@@ -321,7 +321,7 @@ TEST(meta_format_extent_with_a_stale_replica)
     exact(row, n, decode_extent, false);
 }
 
-TEST(meta_format_session_slot_and_numbers)
+TEST(meta_format_sessions_slots_and_numbers_come_back)
 {
     uint8_t row[1024];
     const struct meta_session_row s = {.slots = 64,

@@ -132,7 +132,7 @@ static void crash_meanwhile(struct world *w)
     resume_and_compare(w);
 }
 
-TEST_TIMEOUT(the_next_leader_continues_after_any_step, 120)
+TEST_TIMEOUT(the_next_leader_continues_the_migration_after_any_step, 120)
 {
     bounds_lower("writeback_page=2");
     for (; !has_ended; steps_before_crash++)

@@ -577,7 +577,7 @@ TEST(meta_ops_list_within_the_bytes_asked_for)
 
 /* --- xattrs ----------------------------------------------------------------------------------------------------------------------- */
 
-TEST(meta_ops_xattrs_as_in_the_manual)
+TEST(meta_ops_xattrs_behave_as_their_man_page_says)
 {
     struct place at = place_init();
     const struct {

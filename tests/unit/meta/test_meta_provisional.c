@@ -392,7 +392,7 @@ TEST(a_replay_that_is_undone_is_awaited_again)
     end();
 }
 
-TEST(a_leader_that_undoes_them_asks_for_them_again)
+TEST(a_leader_that_undoes_provisional_changes_awaits_their_replay)
 {
     begin(NULL);
     struct file f = replace_old();

@@ -190,7 +190,7 @@ TEST(meta_remove_each_name_gets_its_entry_in_the_trash)
     rig_fini(&g);
 }
 
-TEST(meta_remove_long_names_beyond_the_bookmark_and_too_deep_a_tree)
+TEST(meta_remove_handles_names_too_long_for_the_bookmark_and_refuses_too_deep_a_tree)
 {
     char name[META_NAME_MAX + 1] = {0};
     bounds_lower("meta_remove_names=2");

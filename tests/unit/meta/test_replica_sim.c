@@ -536,7 +536,7 @@ TEST(another_first_replica_of_an_unsettled_row_is_a_change_of_the_file)
     }
 }
 
-TEST(a_commit_that_says_so_unsettles_the_row)
+TEST(a_commit_that_reports_a_failed_write_unsettles_the_row)
 {
     struct world world, *w = &world;
     written_row(w, false);

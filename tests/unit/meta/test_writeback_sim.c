@@ -157,30 +157,30 @@ TEST_TIMEOUT(the_bucket_ends_equal_to_the_namespace_and_no_file_loses_a_byte, 12
     play_seeds(random_life, ATTACHMENT_FS);
 }
 
-TEST_TIMEOUT(the_same_with_tiny_pages, 120)
+TEST_TIMEOUT(the_bucket_ends_equal_to_the_namespace_with_tiny_pages, 120)
 {
     bounds_lower("writeback_page=2");
     play_seeds(random_life, ATTACHMENT_FS);
 }
 
-TEST_TIMEOUT(the_same_with_uploads_that_begin_before_the_close, 120)
+TEST_TIMEOUT(the_bucket_ends_equal_to_the_namespace_with_uploads_that_begin_before_the_close, 120)
 {
     bounds_lower("writeback_early_bytes=2097152");
     play_seeds(random_life, ATTACHMENT_FS);
     play_seeds(random_life, ATTACHMENT_CACHE);
 }
 
-TEST_TIMEOUT(the_same_while_listings_of_the_bucket_come_in, 120)
+TEST_TIMEOUT(the_bucket_ends_equal_to_the_namespace_while_its_listings_come_in, 120)
 {
     play_seeds(random_life, ATTACHMENT_CACHE);
 }
 
-TEST_TIMEOUT(the_same_while_the_bucket_refuses_some_changes, 120)
+TEST_TIMEOUT(the_bucket_ends_equal_to_the_namespace_although_it_refuses_some_changes, 120)
 {
     play_seeds(life_with_refusals, ATTACHMENT_CACHE);
 }
 
-TEST_TIMEOUT(the_same_with_private_directories, 120)
+TEST_TIMEOUT(the_bucket_ends_equal_to_the_namespace_with_private_directories, 120)
 {
     world_directory_mode = 0700;
     play_seeds(random_life, ATTACHMENT_FS);
@@ -195,7 +195,7 @@ static void life_with_renames(struct world *w)
     random_life(w);
 }
 
-TEST_TIMEOUT(the_same_in_a_store_that_renames, 120)
+TEST_TIMEOUT(a_store_that_renames_ends_equal_to_the_namespace, 120)
 {
     world_uri = "file:///b";
     play_seeds(life_with_renames, ATTACHMENT_FS);

@@ -419,22 +419,22 @@ TEST(a_published_file_inherits_through_more_overwrites_than_a_request_looks_at)
     ck_assert_str_eq(play(is_overwritten_often_while_paused, 1, ATTACHMENT_FS), "");
 }
 
-TEST(a_published_file_inherits_if_it_stays)
+TEST(a_published_file_inherits_from_the_object_that_it_replaces)
 {
     ck_assert_str_eq(play(stays, 1, ATTACHMENT_FS), "");
 }
 
-TEST(a_published_file_inherits_if_it_moves)
+TEST(a_published_file_inherits_after_a_rename)
 {
     ck_assert_str_eq(play(moves, 1, ATTACHMENT_FS), "");
 }
 
-TEST(a_published_file_inherits_if_it_returns)
+TEST(a_published_file_inherits_after_a_rename_there_and_back)
 {
     ck_assert_str_eq(play(returns, 1, ATTACHMENT_FS), "");
 }
 
-TEST(a_published_file_inherits_if_it_is_carried)
+TEST(a_published_file_inherits_after_a_rename_of_its_directory)
 {
     ck_assert_str_eq(play(is_carried, 1, ATTACHMENT_FS), "");
 }

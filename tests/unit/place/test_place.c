@@ -47,7 +47,7 @@ TEST(only_the_share_of_a_leaving_member_moves)
     }
 }
 
-TEST(the_order_of_the_map_does_not_matter_and_nobody_is_an_response)
+TEST(the_order_of_the_map_does_not_matter_and_a_map_without_members_in_service_gives_no_owner)
 {
     struct place_member m[MEMBERS], turned[MEMBERS];
     make(m);
@@ -65,7 +65,7 @@ TEST(the_order_of_the_map_does_not_matter_and_nobody_is_an_response)
     ck_assert_uint_eq(place_order(m, MEMBERS, 1, 1, 1, &none), 0);
 }
 
-TEST(the_answer_never_changes)
+TEST(the_placement_of_a_block_never_changes_between_versions)
 {
     /* Data lies where these answers say: another result is another cluster. */
     struct place_member m[MEMBERS];

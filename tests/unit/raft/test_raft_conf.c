@@ -307,7 +307,7 @@ TEST(raft_a_learner_whose_disk_hangs_after_it_had_everything_is_not_promoted)
     cluster_stop(&c);
 }
 
-TEST(raft_changes_need_the_new_majority_to_response)
+TEST(raft_changes_need_the_new_majority_to_respond)
 {
     cluster_start(&c, 3);
     cluster_elect(&c, 1);

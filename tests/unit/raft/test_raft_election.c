@@ -549,7 +549,7 @@ TEST(raft_hands_over_to_who_is_able_then_furthest_then_preferred)
     }
 }
 
-TEST(raft_transfers_only_to_full_voters_that_response)
+TEST(raft_transfers_only_to_full_voters_that_respond)
 {
     two_full_one_journal();
     cluster_elect(&c, 1);

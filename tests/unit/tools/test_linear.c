@@ -73,12 +73,12 @@ static void rejected(void)
 
 /* ---- what must be taken ----------------------------------------------------------------------------------------------- */
 
-TEST(nothing_is_linearizable)
+TEST(an_empty_history_is_linearizable)
 {
     accepted();
 }
 
-TEST(one_after_another_is_taken)
+TEST(a_sequential_history_is_linearizable)
 {
     create(1, 2, 0, 7);
     look(3, 4, 0, 7, 0);

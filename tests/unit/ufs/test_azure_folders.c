@@ -100,7 +100,7 @@ TEST(a_new_key_does_not_cut_the_write_of_a_folder_short)
     }
 }
 
-TEST(nor_its_deletion)
+TEST(a_new_key_does_not_cut_the_deletion_of_a_folder_short)
 {
     ck_assert_str_eq(requests_of(UFS_WRITE_DELETE, 1, new_key), "HEAD /lake/d;DELETE /lake/d;");
     ck_assert_int_eq(op.result, 0);

@@ -65,7 +65,7 @@ TEST(signature_of_list_objects_is_that_of_the_description)
                      "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7");
 }
 
-TEST(sha256_of_nothing)
+TEST(sha256_of_an_empty_body_is_the_known_hash)
 {
     char hash[65];
     s3_sha256_hex("", 0, hash);

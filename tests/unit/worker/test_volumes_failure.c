@@ -494,7 +494,7 @@ TEST_TIMEOUT(a_kill_at_any_step_of_a_move_loses_nothing_even_if_the_source_is_aw
     kill_moves_and_lose("s");
 }
 
-TEST_TIMEOUT(nor_if_the_target_is_away, 180)
+TEST_TIMEOUT(a_kill_at_any_step_of_a_move_loses_nothing_even_if_the_target_is_away_then, 180)
 {
     kill_moves_and_lose("h");
 }

@@ -46,7 +46,7 @@ static void check_service_goes_on(void)
     UNTIL(read_clean(99, MIB) == 0 && is_in(99, "m"));
 }
 
-TEST(a_move_is_stuck_at_its_target)
+TEST(service_goes_on_while_a_move_is_stuck_at_its_target)
 {
     begin();
     fetch_to(1, "h");
@@ -74,7 +74,7 @@ TEST(a_move_is_stuck_at_its_source_and_nobody_follows_it_there)
     end();
 }
 
-TEST(trimming_is_stuck)
+TEST(other_volumes_are_trimmed_while_the_trimming_of_one_is_stuck)
 {
     begin();
     fetch_to(1, "h");
@@ -89,7 +89,7 @@ TEST(trimming_is_stuck)
 }
 
 /* The roster goes to s, then to h. */
-TEST(a_second_disk_hangs_while_the_failure_of_the_first_is_recorded)
+TEST(service_goes_on_if_a_second_disk_hangs_while_the_failure_of_the_first_is_recorded)
 {
     begin();
     hang_at(BLOCK_IO_SYNC_DIR, 1);
@@ -139,7 +139,7 @@ static int hang_while_closing(enum block_io_op op)
     return leaving->closing ? hang_hook(op) : 0;
 }
 
-TEST(a_leaving_volume_hangs_in_the_last_look_for_written_data)
+TEST(a_new_volume_joins_while_a_leaving_one_hangs_in_its_last_check_for_written_data)
 {
     begin();
     leaving = volume_named("i");
@@ -185,12 +185,12 @@ static void hang_after_leaving(enum block_io_op op)
     end();
 }
 
-TEST(a_volume_that_has_left_hangs_while_it_is_closed)
+TEST(a_volume_that_has_left_returns_only_after_its_stuck_close_has_ended)
 {
     hang_after_leaving(BLOCK_IO_INDEX_SYNC);
 }
 
-TEST(a_volume_that_has_left_hangs_while_it_is_erased)
+TEST(a_volume_that_has_left_returns_only_after_its_stuck_erasure_has_ended)
 {
     hang_after_leaving(BLOCK_IO_UNLINK);
 }
@@ -280,7 +280,7 @@ TEST(the_home_hangs_and_a_reload_does_not_look_into_it)
     end_with_fifo();
 }
 
-TEST(a_disk_that_has_failed_hangs_when_it_is_tried_again)
+TEST(service_goes_on_if_a_failed_disk_hangs_when_it_is_tried_again)
 {
     begin();
     struct volume *s = volume_named("s");

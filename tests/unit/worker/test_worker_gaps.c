@@ -107,7 +107,7 @@ TEST(a_late_write_does_not_hide_what_a_volume_lacks_after_its_return)
     expect_loss_of_second_mib();
 }
 
-TEST(nor_does_a_late_allocation)
+TEST(a_late_allocation_does_not_hide_what_a_volume_lacks_after_its_return)
 {
     const struct msg_block_space m = {lose_second_mib(), 3 * MIB, MIB, BLOCK_ALLOCATE};
     struct answer a = ask(&p, MSG_block_space, msg_block_space_desc(), &m, NULL, 0);
@@ -116,7 +116,7 @@ TEST(nor_does_a_late_allocation)
     expect_loss_of_second_mib();
 }
 
-TEST(a_block_that_was_cut_since_may_have_a_hole_there)
+TEST(a_block_that_was_truncated_after_a_loss_may_have_a_hole_in_its_place)
 {
     struct rec_block b = lose_second_mib();
     b.version = b.epoch = EPOCH + 1;

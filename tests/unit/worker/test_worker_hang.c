@@ -83,7 +83,7 @@ static bool ask_for_sweep(void)
     return true;
 }
 
-TEST(deletions_go_on)
+TEST(deletions_go_on_beside_an_unlink_that_is_stuck)
 {
     begin();
     cache(1, TIER_SSD);
@@ -135,7 +135,7 @@ TEST(deletions_pass_a_file_that_a_stuck_move_has_in_hand)
     end();
 }
 
-TEST(sweeps_go_on)
+TEST(sweeps_go_on_beside_a_write_of_the_index_that_is_stuck)
 {
     begin();
     cache(1, TIER_SSD);
