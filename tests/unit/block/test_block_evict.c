@@ -3,6 +3,7 @@
 /* Tests eviction beside readers: a reader that arrives at each I/O call of an eviction, and files that clients have
  * open. */
 #include "tests/unit/block/block_test.h"
+#include "worker/block/space/block_hand.h"
 
 #define CAPACITY (64 * MIB)
 
@@ -182,6 +183,21 @@ TEST(a_growing_file_loses_its_descriptors_before_it_displaces_warm_data)
     for (uint32_t i = 0; i < blocks; i++) /* now most reads are hits */
         ck_ok(check(s, key_of(1, i, 1), TEST_BLOCK));
     ck_assert_int_eq(block_export_advise(s, 1, CAPACITY, CAPACITY), BLOCK_EXPORT_GIVE);
+    block_store_free(s);
+}
+
+TEST(eviction_in_the_background_leaves_files_that_clients_have_open)
+{
+    struct block_store *s = test_new(CAPACITY);
+    uint64_t freed;
+    fetch_and_read(s, 1, 0, TEST_BLOCK);
+    export_file(s, 1);
+    /* The second read warms the other file, so eviction frees it only in its last round. */
+    fetch_and_read(s, 2, 0, TEST_BLOCK);
+    ck_ok(check(s, key_of(2, 0, 1), TEST_BLOCK));
+    ck_assert_int_eq(block_hand_evict(s, CAPACITY, false, &freed), -CV_NO_SPACE);
+    ck_assert_uint_eq(freed, TEST_BLOCK);
+    ck_ok(check(s, key_of(1, 0, 1), TEST_BLOCK));
     block_store_free(s);
 }
 

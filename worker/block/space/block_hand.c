@@ -348,7 +348,7 @@ static int run_hand(struct block_store *s, uint64_t bytes, bool hard, struct pas
         p->held_for += p->count > 0;
         r = freed_with(p, p->waiting) >= bytes || p->held_for > BATCH_STEPS ? flush(s, p) : step(s, p);
         if (p->freed.now > before || (p->over && hard && !p->hard)) {
-            p->hard |= p->over;
+            p->hard |= p->over && hard;
             p->rounds = 0;
             p->over = false;
         }
