@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Repairs of a journal's directory: comparing, forcing, rejoining, cutting, on hand-made logs. RocksDB: not for the
- * thread sanitizer. */
+/* RocksDB inside, so not for the thread sanitizer. */
+/* Repairs of a journal's directory: comparing, forcing, rejoining, cutting, on hand-made logs. */
 #include "tests/unit/journal/journal_log.h"
 
 #include <errno.h>

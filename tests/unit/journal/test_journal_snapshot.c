@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* RocksDB inside, so not for the thread sanitizer. */
 /*
- * The files of a snapshot on the receiver's side: what is kept, what is damaged, what is removed. RocksDB: not for the
- * thread sanitizer. (The service as a whole: tests/system/masters/snapshots.bats.)
+ * The files of a snapshot on the receiver's side: what is kept, what is damaged, what is removed.
+ * tests/system/masters/snapshots.bats tests the service as a whole.
  */
 #include "journal/snapshot/journal_snapshot_internal.h"
 #include "tests/unit/journal/journal_log.h"
