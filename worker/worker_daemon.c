@@ -305,7 +305,7 @@ static int make_back(struct worker *w)
     if (r == 0 && w->config.metrics)
         r = metrics_block_new(w->config.metrics, &worker_metric_set, &w->background_metrics);
     if (r < 0)
-        return log_error(r, "start the back loop");
+        return log_error(r, "start the background loop");
     struct worker_master_options mo = {
         .core = &w->core,
         .cluster = w->config.cluster,
@@ -410,7 +410,7 @@ int worker_start(struct worker *w)
     worker_reload(w);
     int r = loop_start(w->background);
     if (r < 0)
-        return log_error(r, "start the back loop");
+        return log_error(r, "start the background loop");
     w->background_running = true;
     r = worker_volumes_start(w->core.volumes);
     if (r < 0)

@@ -7,7 +7,7 @@
 #include <string.h>
 
 /* A range of adjacent files, from index first to index last. */
-struct run {
+struct file_range {
     int first, last;
 };
 
@@ -30,7 +30,8 @@ static int lowest_level(const rocksdb_livefiles_t *files, int count, const char 
 
 /* Finds the longest range of adjacent small files. Relies on RocksDB's order of files: by level, and by key within each
  * level below the first. */
-static unsigned longest_run(const rocksdb_livefiles_t *files, int count, const char *name, int level, struct run *ret)
+static unsigned longest_run(const rocksdb_livefiles_t *files, int count, const char *name, int level,
+                            struct file_range *ret)
 {
     unsigned longest = 0, n = 0;
     int first = 0;
@@ -44,7 +45,7 @@ static unsigned longest_run(const rocksdb_livefiles_t *files, int count, const c
         first = n++ ? first : i;
         if (n > longest) {
             longest = n;
-            *ret = (struct run){first, i};
+            *ret = (struct file_range){first, i};
         }
     }
     return longest;
@@ -55,7 +56,7 @@ unsigned master_tidy(rocksdb_t *db, rocksdb_column_family_handle_t *family, cons
     enum { FORCE = 2 }; /* rocksdb::BottommostLevelCompaction: the lowest level is rewritten too */
     const rocksdb_livefiles_t *files = rocksdb_livefiles(db);
     int count = rocksdb_livefiles_count(files), level = lowest_level(files, count, name);
-    struct run run = {0, 0};
+    struct file_range run = {0, 0};
     unsigned n = level ? longest_run(files, count, name, level, &run) : 0;
     if (n >= TIDY_RUN_MIN) {
         size_t from_size, to_size;

@@ -18,7 +18,7 @@
 /* ---- in a disk queue ---- */
 
 /* Report a read that was served from memory to the block store, since eviction has to know of it. */
-static void count_read(const struct run *r)
+static void count_read(const struct fetch_run *r)
 {
     const struct block_key key = run_key(r);
     struct block_read read;
@@ -29,11 +29,11 @@ static void count_read(const struct run *r)
 /* Store a group of small files on a disk thread. Returns the error for the files that could not be stored, or 0. */
 static int pack_work(struct disk_task *task)
 {
-    struct run *first = container_of(task, struct run, task);
+    struct fetch_run *first = container_of(task, struct fetch_run, task);
     struct block_fill *fills[BLOCK_PACK_MAX];
     const void *data[BLOCK_PACK_MAX];
     unsigned count = 0, checksummed = 0;
-    for (const struct run *r = first; r; r = r->packed_next) {
+    for (const struct fetch_run *r = first; r; r = r->packed_next) {
         fills[count] = r->fill;
         data[count++] = list_entry(r->writing.next, struct ufs_piece, link)->p;
     }
@@ -42,7 +42,7 @@ static int pack_work(struct disk_task *task)
            (e = block_fill_pack(fills + checksummed, data + checksummed, count - checksummed)) > 0)
         checksummed += (unsigned)e;
     e = run_store_error(first, min(e, 0));
-    for (struct run *r = first; r; r = r->packed_next) {
+    for (struct fetch_run *r = first; r; r = r->packed_next) {
         r->checksumming = checksummed > 0;
         checksummed -= checksummed > 0;
         if (r->was_read && r->checksumming)
@@ -56,7 +56,7 @@ static int pack_work(struct disk_task *task)
 
 static void on_packed(struct disk_task *task, int result)
 {
-    for (struct run *r = container_of(task, struct run, task), *next; r; r = next) {
+    for (struct fetch_run *r = container_of(task, struct fetch_run, task), *next; r; r = next) {
         next = take(r->packed_next);
         r->all->packing.done(&r->task, r->checksumming ? 0 : result);
     }
@@ -67,7 +67,7 @@ static void pack_all(struct loop_timer *timer)
 {
     struct packing *p = container_of(timer, struct packing, timer);
     while (p->count) {
-        struct run *first = p->runs[0], *last = first;
+        struct fetch_run *first = p->runs[0], *last = first;
         unsigned left = 0;
         for (unsigned i = 1; i < p->count; i++)
             if (worker_route_store(p->runs[i]->route) == worker_route_store(first->route))
@@ -83,7 +83,7 @@ static void pack_all(struct loop_timer *timer)
 
 /* Give the reader a copy of the small file from memory, before it is stored. Returns whether that was done. The fetch
  * keeps its slot in the queue and its struct flight until then, so this needs spare ones for the reader's next file. */
-static bool give_copy(struct run *r, struct fill_wait *w)
+static bool give_copy(struct fetch_run *r, struct fill_wait *w)
 {
     if (!w->takes_copy || w->block.base_length != r->bytes || r->all->flight_count >= bound(worker_flights) / 2 ||
         !fetch_queue_has_capacity(&r->all->queue, r->block.attachment) || !(w->copy = rpc_buffer_new(r->bytes)))
@@ -95,7 +95,7 @@ static bool give_copy(struct run *r, struct fill_wait *w)
 
 /* Returns whether the fetched file may wait to be stored with others: more files are likely to come, and no reader will
  * wait for the disk. A waiting reader gets a copy from memory for that purpose. */
-static bool try_to_linger(struct run *r)
+static bool try_to_linger(struct fetch_run *r)
 {
     const struct list *waits = &r->flight->waits;
     if (list_empty(waits) || waits->next != waits->prev)
@@ -105,7 +105,7 @@ static bool try_to_linger(struct run *r)
                    : r->all->packing.streak >= PACK_STREAM && give_copy(r, w);
 }
 
-void run_pack(struct run *r, void (*done)(struct disk_task *, int), void (*stuck)(struct disk_task *))
+void run_pack(struct fetch_run *r, void (*done)(struct disk_task *, int), void (*stuck)(struct disk_task *))
 {
     struct packing *p = &r->all->packing;
     const uint64_t now = loop_now(r->all->loop);

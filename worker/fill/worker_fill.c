@@ -82,7 +82,7 @@ static void raise_priority(struct flight *f, const struct fill_wait *w)
 {
     const enum ufs_priority priority = run_priority((struct run_kind){.ahead = w->ahead, .load = w->load});
     list_for_each (e, &f->runs) {
-        struct run *r = list_entry(e, struct run, of_flight);
+        struct fetch_run *r = list_entry(e, struct fetch_run, of_flight);
         if (!(bits_run(r->first, r->count) & w->left) || priority >= r->fetch.priority)
             continue;
         r->op.priority = priority;
@@ -103,7 +103,7 @@ static bool may_bypass(struct flight *f, const struct fill_wait *w)
         !fetch_queue_has_capacity(&f->fill->queue, f->block.attachment))
         return false;
     list_for_each (e, &f->runs) {
-        struct run *r = list_entry(e, struct run, of_flight);
+        struct fetch_run *r = list_entry(e, struct fetch_run, of_flight);
         const bool arrives = r->requested_ns && clock_ns() > r->requested_ns + line->least_delay_ns &&
                              (uint32_t)__builtin_ctzll(w->left) <= r->at / BLOCK_CHUNK_BYTES;
         if (bits_run(r->first, r->count) & w->left && (arrives || ++r->passed > PASSED_MAX))
@@ -194,7 +194,7 @@ static void flight_advance(struct flight *f)
         loop_timer_start(f->fill->loop, &f->trial, clock_ns() + STORE_TRIAL_MS * NS_PER_MS);
     if (f->sources.store_failed)
         list_for_each (e, &f->runs)
-            run_yield(list_entry(e, struct run, of_flight));
+            run_yield(list_entry(e, struct fetch_run, of_flight));
     if (f->known)
         let_readers_bypass(f);
     list_for_each (e, &f->waits) {
@@ -291,7 +291,7 @@ static uint64_t progress_of(struct worker_fill *all, struct rec_block block, uin
         return 0;
     uint64_t progress_ns = f->progress_ns;
     list_for_each (e, &f->runs)
-        progress_ns = max(progress_ns, run_progress_ns(list_entry(e, struct run, of_flight)));
+        progress_ns = max(progress_ns, run_progress_ns(list_entry(e, struct fetch_run, of_flight)));
     return progress_ns;
 }
 

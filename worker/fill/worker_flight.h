@@ -66,7 +66,7 @@ static inline enum ufs_priority run_priority(struct run_kind kind)
     return kind.load ? UFS_BULK : kind.ahead ? UFS_AHEAD : UFS_URGENT;
 }
 
-struct run {
+struct fetch_run {
     struct fetch fetch;
     struct list of_flight;
     struct worker_fill *all;
@@ -103,25 +103,25 @@ struct run {
     bool working, lost_volume;
     struct disk_task task;
     struct worker_route *route;
-    struct block_fill *fill; /* the block store's handle for writing the chunks; NULL: not begun, or ended */
-    uint64_t mine;           /* the chunks to fetch; fixed once the fill has begun */
-    uint32_t bytes;          /* the block's length at the source; fixed once the fill has begun */
-    struct list writing;     /* the pieces that the disk task is writing */
-    uint64_t checksumming;   /* the chunks that the disk task is checksumming */
-    struct run *packed_next; /* the next small file that the same disk task stores (run_pack.c) */
-    bool was_read;           /* the reader has got the bytes from memory, before they were stored */
+    struct block_fill *fill;       /* the block store's handle for writing the chunks; NULL: not begun, or ended */
+    uint64_t mine;                 /* the chunks to fetch; fixed once the fill has begun */
+    uint32_t bytes;                /* the block's length at the source; fixed once the fill has begun */
+    struct list writing;           /* the pieces that the disk task is writing */
+    uint64_t checksumming;         /* the chunks that the disk task is checksumming */
+    struct fetch_run *packed_next; /* the next small file that the same disk task stores (run_pack.c) */
+    bool was_read;                 /* the reader has got the bytes from memory, before they were stored */
 };
 
 /* Maps a disk's failure or shortage to -CV_NO_SPACE, so that the data is served without the cache. Once the block store
  * has failed, every error counts as such. */
-static inline int run_store_error(const struct run *r, int e)
+static inline int run_store_error(const struct fetch_run *r, int e)
 {
     bool refused = e == -ENOSPC || e == -EFBIG || e == -EIO || e == -CV_STOPPING || disk_error_is_shortage(e) ||
                    (e < 0 && block_store_failed(worker_route_store(r->route)));
     return refused ? -CV_NO_SPACE : e;
 }
 
-static inline struct block_key run_key(const struct run *r)
+static inline struct block_key run_key(const struct fetch_run *r)
 {
     return (struct block_key){.inode = r->block.inode, .index = r->block.index, .version = r->block.version};
 }
@@ -136,7 +136,7 @@ struct worker_fill {
     struct fetch_queue queue;
     struct recent_blocks scattered; /* blocks of which random readers have fetched bytes */
     struct packing {                /* downloaded small files that wait to be stored as one group (run_pack.c) */
-        struct run *runs[BLOCK_PACK_MAX];
+        struct fetch_run *runs[BLOCK_PACK_MAX];
         unsigned count;
         uint64_t streak, last_ns; /* how many files have arrived in quick succession; when the last one came */
         struct loop_timer timer;
@@ -153,10 +153,10 @@ int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind ki
             void (*left)(struct flight *f));
 /* Returns when the range fetch last made progress; 0: never. While a fetch from the store is still queued, returns when
  * any request to that store last made progress. */
-uint64_t run_progress_ns(const struct run *r);
+uint64_t run_progress_ns(const struct fetch_run *r);
 /* Cancel the GET of a range fetch that has skipped slow peers, if one of the peers has its next chunk. New fetches then
  * take over. */
-void run_yield(struct run *r);
+void run_yield(struct fetch_run *r);
 /* Maps the error of a GET to the one that waiting clients get. A transient failure becomes -CV_DEADLINE, after which
  * they retry until their own deadline. They would mistake the store's -CV_UNREACHABLE for a fault of this worker. */
 int run_error_of(const struct ufs_op *op, int error);
@@ -166,7 +166,7 @@ void direct_add(struct worker_fill *f, struct fill_wait *w);
 /* Store a fetched small file together with others. r->writing has its bytes, in one buffer. done() runs for each file's
  * own task. If the disk hangs, stuck() runs once, for the group's first task. All callers must pass the same two
  * functions. */
-void run_pack(struct run *r, void (*done)(struct disk_task *, int), void (*stuck)(struct disk_task *));
+void run_pack(struct fetch_run *r, void (*done)(struct disk_task *, int), void (*stuck)(struct disk_task *));
 
 /* --- fill_waits.c --- */
 /* What fetching some chunks has cost. flight_settle() reports that these chunks are readable: it adds the cost to the

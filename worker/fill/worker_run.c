@@ -28,14 +28,14 @@
 #define RESPONSE_MS 15000
 #define PULL_MS     2000 /* a fetch from a peer gets at least this long */
 
-static void run_advance(struct run *r);
+static void run_advance(struct fetch_run *r);
 
-static uint64_t run_chunks(const struct run *r)
+static uint64_t run_chunks(const struct fetch_run *r)
 {
     return bits_run(r->first, r->count);
 }
 
-uint64_t run_progress_ns(const struct run *r)
+uint64_t run_progress_ns(const struct fetch_run *r)
 {
     const bool is_queued = !r->requested_ns && !r->source.worker;
     const struct ufs *u = is_queued ? worker_attachments_peek(r->all->o.attachments, r->block.attachment) : NULL;
@@ -50,7 +50,7 @@ static bool is_making_progress(struct ufs_watch *watch)
 }
 
 /* Fail the range fetch. The first error counts. Chunks that are complete by then are kept. */
-static void run_fail(struct run *r, int error)
+static void run_fail(struct fetch_run *r, int error)
 {
     if (r->result == 0)
         r->result = error;
@@ -58,14 +58,14 @@ static void run_fail(struct run *r, int error)
 
 /* ---- in a disk queue ---- */
 
-static bool is_host_copy(const struct run *r)
+static bool is_host_copy(const struct fetch_run *r)
 {
     return r->kind.host_copy && !r->block.epoch;
 }
 
 /* Choose the volume for the fetch, and keep the host copies within their limit. This runs in the disk queue that all
  * volumes share, since its calls may reach any volume. */
-static int find_place(struct run *r)
+static int find_place(struct fetch_run *r)
 {
     const struct worker_core *core = r->all->o.core;
     int e = worker_route_wait(core->volumes, &r->block, ROUTE_READ, r->kind.tiers, &r->route);
@@ -74,7 +74,7 @@ static int find_place(struct run *r)
     return e == 0 && is_host_copy(r) ? host_copies_admit(core->host_copies, &r->block, run_chunks(r)) : e;
 }
 
-static struct block_shape shape_of(const struct run *r)
+static struct block_shape shape_of(const struct fetch_run *r)
 {
     const struct rec_block *b = &r->block;
     return (struct block_shape){.block_bytes = b->block_bytes,
@@ -83,7 +83,7 @@ static struct block_shape shape_of(const struct run *r)
                                 .attachment = b->attachment};
 }
 
-static unsigned flags_of(const struct run *r)
+static unsigned flags_of(const struct fetch_run *r)
 {
     return (r->kind.pin ? BLOCK_FILL_PINNED : 0) | (r->grown ? BLOCK_FILL_GROWN : 0) |
            (r->kind.ahead ? BLOCK_FILL_AHEAD : 0);
@@ -91,7 +91,7 @@ static unsigned flags_of(const struct run *r)
 
 static int begin_work(struct disk_task *task)
 {
-    struct run *r = container_of(task, struct run, task);
+    struct fetch_run *r = container_of(task, struct fetch_run, task);
     const struct rec_block *b = &r->block;
     const struct block_key key = run_key(r);
     const struct block_shape place = shape_of(r);
@@ -114,14 +114,14 @@ static int begin_work(struct disk_task *task)
 
 static int end_work(struct disk_task *task)
 {
-    struct run *r = container_of(task, struct run, task);
+    struct fetch_run *r = container_of(task, struct fetch_run, task);
     r->fill = block_fill_end(r->fill);
     return 0;
 }
 
 static int write_work(struct disk_task *task)
 {
-    struct run *r = container_of(task, struct run, task);
+    struct fetch_run *r = container_of(task, struct fetch_run, task);
     uint64_t left = r->checksumming;
     int e = 0;
     for (struct list *l = r->writing.next; e == 0 && l != &r->writing; l = l->next) {
@@ -139,7 +139,7 @@ static int write_work(struct disk_task *task)
 
 /* Detach the range fetch from its block, and release its slot in the queue. After an error, the requests for its
  * missing chunks fail. But if its volume has failed, they keep waiting, and new fetches start in another volume. */
-static void leave_flight(struct run *r)
+static void leave_flight(struct fetch_run *r)
 {
     struct flight *f = take(r->flight);
     assert(!r->getting && (f->taken & run_chunks(r)) == run_chunks(r));
@@ -156,7 +156,7 @@ static void leave_flight(struct run *r)
     fetch_queue_run(&r->all->queue);
 }
 
-static void run_free(struct run *r)
+static void run_free(struct fetch_run *r)
 {
     struct worker_fill *all = r->all;
     assert(!r->working && !r->getting && !r->fill && list_empty(&r->pieces));
@@ -172,7 +172,7 @@ static void run_free(struct run *r)
 /* ---- the disk ---- */
 
 /* Fail the range fetch, cancel its transfer, and discard the data that is not written yet. */
-static void abandon(struct run *r, int error)
+static void abandon(struct fetch_run *r, int error)
 {
     run_fail(r, error);
     r->got = r->checksummed;
@@ -185,14 +185,14 @@ static void abandon(struct run *r, int error)
 
 static void on_stuck(struct disk_task *task)
 {
-    for (struct run *r = container_of(task, struct run, task); r; r = r->packed_next) {
+    for (struct fetch_run *r = container_of(task, struct fetch_run, task); r; r = r->packed_next) {
         r->lost_volume = true;
         abandon(r, -CV_STOPPING);
         run_advance(r);
     }
 }
 
-static void start_work(struct run *r, int (*work)(struct disk_task *), void (*done)(struct disk_task *, int))
+static void start_work(struct fetch_run *r, int (*work)(struct disk_task *), void (*done)(struct disk_task *, int))
 {
     assert(!r->working);
     r->working = true;
@@ -202,7 +202,7 @@ static void start_work(struct run *r, int (*work)(struct disk_task *), void (*do
 
 static void ended(struct disk_task *task, int result)
 {
-    struct run *r = container_of(task, struct run, task);
+    struct fetch_run *r = container_of(task, struct fetch_run, task);
     r->working = false;
     run_free(r);
 }
@@ -217,7 +217,7 @@ static uint32_t chunk_bytes(uint32_t length, uint64_t chunks)
 
 static void on_written(struct disk_task *task, int result)
 {
-    struct run *r = container_of(task, struct run, task);
+    struct fetch_run *r = container_of(task, struct fetch_run, task);
     const uint64_t fetched = r->source.worker || r->was_read ? 0 : chunk_bytes(r->bytes, r->checksumming);
     r->working = false;
     r->checksummed |= r->checksumming;
@@ -231,7 +231,7 @@ static void on_written(struct disk_task *task, int result)
     run_advance(r);
 }
 
-static void write_some(struct run *r)
+static void write_some(struct fetch_run *r)
 {
     list_append_all(&r->writing, &r->pieces);
     r->checksumming = r->got & ~r->checksummed;
@@ -246,7 +246,7 @@ static void write_some(struct run *r)
 
 /* If a client's open began this fetch, complete the open now that a distant store has begun to send the expected
  * object. The open needs only that check, and its reader may want the file's footer and not this chunk. */
-static void release_open(struct run *r)
+static void release_open(struct fetch_run *r)
 {
     struct flight *f = r->flight;
     struct fill_wait *w = list_empty(&f->waits) ? NULL : list_entry(f->waits.next, struct fill_wait, link);
@@ -257,7 +257,7 @@ static void release_open(struct run *r)
 
 static int on_piece(struct ufs_op *op, const void *p, size_t n)
 {
-    struct run *r = container_of(op, struct run, op);
+    struct fetch_run *r = container_of(op, struct fetch_run, op);
     store_get_receives(&r->get);
     if (r->result < 0)
         return r->result;
@@ -285,7 +285,7 @@ static int on_piece(struct ufs_op *op, const void *p, size_t n)
 
 static void on_change_reported(struct origin_notice *t)
 {
-    struct run *r = container_of(t, struct run, notice);
+    struct fetch_run *r = container_of(t, struct fetch_run, notice);
     r->getting = false;
     run_fail(r, t->result);
     run_advance(r);
@@ -294,7 +294,7 @@ static void on_change_reported(struct origin_notice *t)
 /* Call it when the store's object has changed or is gone. If the attachment is frozen, another worker may still have
  * the block. Returns whether the fetch continues with a search of all workers. If a complete search has already failed,
  * reports the block as lost. */
-static bool searches_elsewhere(struct run *r)
+static bool searches_elsewhere(struct fetch_run *r)
 {
     struct flight *f = r->flight;
     if (f->fill->stopping || !worker_attachments_is_frozen(r->all->o.attachments, f->origin.attachment))
@@ -307,7 +307,7 @@ static bool searches_elsewhere(struct run *r)
 }
 
 /* Call it when the store has failed. Returns whether the fetch continues with the slow peers that it had skipped. */
-static bool falls_back_to_peers(struct run *r)
+static bool falls_back_to_peers(struct fetch_run *r)
 {
     if (r->result < 0 || r->all->stopping)
         return false;
@@ -316,7 +316,7 @@ static bool falls_back_to_peers(struct run *r)
     return r->source_failed = r->is_trial;
 }
 
-void run_yield(struct run *r)
+void run_yield(struct fetch_run *r)
 {
     if (r->is_trial && r->getting && block_sources_of(&r->flight->sources, r->at / BLOCK_CHUNK_BYTES % 64).worker)
         ufs_cancel(&r->op);
@@ -331,7 +331,7 @@ int run_error_of(const struct ufs_op *op, int error)
 
 static void on_get_done(struct ufs_op *op)
 {
-    struct run *r = container_of(op, struct run, op);
+    struct fetch_run *r = container_of(op, struct fetch_run, op);
     struct flight *f = r->flight;
     r->getting = false;
     store_get_end(r->all->o.core->outcomes, &r->get, r->result < 0 ? -ECANCELED : op->result);
@@ -370,7 +370,7 @@ static void on_get_done(struct ufs_op *op)
 
 static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool early)
 {
-    struct run *r = container_of(w, struct run, attachment_wait);
+    struct fetch_run *r = container_of(w, struct fetch_run, attachment_wait);
     struct flight *f = r->flight;
     if (result < 0 || r->result < 0) {
         worker_outcomes_no_store(r->all->o.core->outcomes, r->block.attachment, result);
@@ -395,7 +395,7 @@ static void with_ufs(struct attachment_wait *w, int result, struct ufs *u, bool 
 }
 
 /* Start a GET for the first stretch of consecutive chunks in `left`, which the cache lacks. */
-static void get_next(struct run *r, uint64_t left)
+static void get_next(struct fetch_run *r, uint64_t left)
 {
     uint32_t first = (uint32_t)__builtin_ctzll(left), n = 0;
     while (first + n < 64 && left >> (first + n) & 1)
@@ -410,7 +410,7 @@ static void get_next(struct run *r, uint64_t left)
 
 static void on_chunk(struct block_pull *p, struct ufs_piece *piece, uint64_t missed)
 {
-    struct run *r = container_of(p, struct run, pull);
+    struct fetch_run *r = container_of(p, struct fetch_run, pull);
     WORKER_COUNT(r->all->o.metrics, peer_bytes, piece->n);
     r->missed += missed;
     r->got |= 1ull << piece->at / BLOCK_CHUNK_BYTES;
@@ -424,7 +424,7 @@ static void on_chunk(struct block_pull *p, struct ufs_piece *piece, uint64_t mis
 /* Returns whether a peer's error fails the fetch, with no other source tried. That is so for any error of the block's
  * owner, unless the owner is gone or its response is damaged. Otherwise every reader's host would try a failing store
  * itself. */
-static bool is_final(const struct run *r, int e)
+static bool is_final(const struct fetch_run *r, int e)
 {
     return r->source.kind == SOURCE_OWNER && e != -CV_UNREACHABLE && e != -CV_CLOSED && e != -CV_STOPPING &&
            e != -CV_NO_WORKER && e != -CV_BAD_CHECKSUM && e != -CV_BAD_MESSAGE;
@@ -432,7 +432,7 @@ static bool is_final(const struct run *r, int e)
 
 static void on_pull_ended(struct block_pull *p, int result)
 {
-    struct run *r = container_of(p, struct run, pull);
+    struct fetch_run *r = container_of(p, struct fetch_run, pull);
     r->getting = false;
     if (result < 0 && r->result == 0 && !is_final(r, result)) {
         WORKER_COUNT(r->all->o.metrics, peer_failures, 1);
@@ -446,7 +446,7 @@ static void on_pull_ended(struct block_pull *p, int result)
 
 /* Fetch the range from another worker. A source gets half of the time, so that the next one has the rest. Only the
  * owner gets all of it. */
-static void pull(struct run *r, uint64_t left)
+static void pull(struct fetch_run *r, uint64_t left)
 {
     uint64_t now = clock_ns(), time_ns = r->deadline_ns - min(now, r->deadline_ns);
     r->pull = (struct block_pull){
@@ -467,7 +467,7 @@ static void pull(struct run *r, uint64_t left)
 
 /* ---- one step after the other ----------------------------------------------------------------------------------- */
 
-static void run_advance(struct run *r)
+static void run_advance(struct fetch_run *r)
 {
     if (r->lost_volume && r->flight && !r->getting)
         leave_flight(r);
@@ -487,7 +487,7 @@ static void run_advance(struct run *r)
 
 static void on_fill_begun(struct disk_task *task, int result)
 {
-    struct run *r = container_of(task, struct run, task);
+    struct fetch_run *r = container_of(task, struct fetch_run, task);
     r->working = false;
     switch (r->result ?: result) {
     case 0:
@@ -506,7 +506,7 @@ static void on_fill_begun(struct disk_task *task, int result)
     run_advance(r);
 }
 
-static bool begin_on_loop(struct run *r)
+static bool begin_on_loop(struct fetch_run *r)
 {
     const struct block_key key = run_key(r);
     const struct block_shape place = shape_of(r);
@@ -523,7 +523,7 @@ static bool begin_on_loop(struct run *r)
 
 static void start(struct fetch *fetch)
 {
-    struct run *r = container_of(fetch, struct run, fetch);
+    struct fetch_run *r = container_of(fetch, struct fetch_run, fetch);
     if (r->all->stopping) {
         run_fail(r, -CV_STOPPING);
         return run_free(r);
@@ -541,22 +541,22 @@ static void start(struct fetch *fetch)
 int run_add(struct flight *f, uint32_t first, uint32_t count, struct run_kind kind, uint64_t deadline_ns,
             void (*left)(struct flight *f))
 {
-    struct run *r = malloc(sizeof(*r));
+    struct fetch_run *r = malloc(sizeof(*r));
     if (!r)
         return -ENOMEM;
-    *r = (struct run){.all = f->fill,
-                      .flight = f,
-                      .left = left,
-                      .block = f->block,
-                      .first = first,
-                      .count = count,
-                      .kind = kind,
-                      .source = block_sources_of(&f->sources, first),
-                      .is_trial = f->sources.has_skipped,
-                      .follows_search = f->sources.search == SEARCH_DONE,
-                      .deadline_ns = deadline_ns,
-                      .watch.is_awaited = is_making_progress,
-                      .attachment_wait.done = with_ufs};
+    *r = (struct fetch_run){.all = f->fill,
+                            .flight = f,
+                            .left = left,
+                            .block = f->block,
+                            .first = first,
+                            .count = count,
+                            .kind = kind,
+                            .source = block_sources_of(&f->sources, first),
+                            .is_trial = f->sources.has_skipped,
+                            .follows_search = f->sources.search == SEARCH_DONE,
+                            .deadline_ns = deadline_ns,
+                            .watch.is_awaited = is_making_progress,
+                            .attachment_wait.done = with_ufs};
     r->grown = f->known && !f->block.epoch && f->block.version > 1 && object_grows(text_of(f->origin.object_version));
     r->fetch = (struct fetch){.start = start,
                               .priority = run_priority(kind),

@@ -549,7 +549,7 @@ static int result_of_run(void *arg)
     struct flight **f = core->fill->flights;
     while (!*f)
         f++;
-    return list_entry((*f)->runs.next, struct run, of_flight)->result;
+    return list_entry((*f)->runs.next, struct fetch_run, of_flight)->result;
 }
 
 TEST(no_chunk_is_sealed_when_a_get_ends_well_after_a_write_has_failed)
