@@ -9,9 +9,10 @@ without_figures() {
 }
 
 shown() {
-    local line
+    local line lines
+    lines=$("${BASH_SOURCE[0]%/*}/../support/manual-part" --output "$1") || { echo "the manual has no part $1"; return 1; }
     without_figures <"$2" >"$2.plain"
     while read -r line; do
         grep -qx -- "$line" "$2.plain" || { echo "the manual shows a line that no command has printed: $line"; return 1; }
-    done < <("${BASH_SOURCE[0]%/*}/../support/manual-part" --output "$1" | without_figures | sed 's/[][\\.*^$]/\\&/g; s/\(\\\.\)\{3\}/.*/g')
+    done < <(without_figures <<<"$lines" | sed 's/[][\\.*^$]/\\&/g; s/\(\\\.\)\{3\}/.*/g')
 }

@@ -3,6 +3,7 @@
 # run-bats: 120 s
 load ../../system/lib
 load ../../system/s3
+load ../../system/manual
 load ../../system/gateway
 
 setup_file() {
@@ -36,6 +37,16 @@ library() {
 
 hadoop() {
     java -XX:TieredStopAtLevel=1 -Dmapreduce.jobtracker.staging.root.dir="$PWD" -cp ".:$CLIENTS/contract/*:$(echo "$CLIENTS"/jars/hadoop-distcp*)" "$@" 3>&-
+}
+
+@test "the guide's commands for aws and curl" {
+    export PATH=$CLIENTS/python/bin:$PATH HOME=$PWD CURVINE_LOCAL=$CLUSTER CURVINE_CONFIG=$CLUSTER/curvine.yaml
+    mkdir results
+    echo a,b >results/scores.csv
+    typed gateway 's/local up/& --capacity 1GiB/'
+    up
+    typed gateway-keys "s|http://GATEWAY|$AWS_ENDPOINT_URL|; s|/FILE|/results/scores.csv|; /^curl/a ! AWS_ACCESS_KEY_ID=AKIAEXAMPLE aws s3 ls"
+    grep -x a,b typed.log
 }
 
 @test "aws s3 sync" {

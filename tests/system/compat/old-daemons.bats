@@ -2,6 +2,7 @@
 # A cluster of 0.4, or one of 0.6 below feature level 13, meets today's programs.
 # run-bats: 90 s, long, once, disk
 load ../lib
+load ../shown
 load ../../compat/cluster
 
 ADVICE="before 0.5: stop all masters, journals and workers, upgrade them all"
@@ -76,7 +77,9 @@ drains() {
     for command in "fs ls :/" "node list" "cluster status" health "upgrade status" "raft status"; do
         run ! c $command
         has "$ADVICE"
+        echo "$output" >>printed
     done
+    shown too-old printed
     CURVINE_ERRORS=json run ! c --json node list # as the chart's hook does
     has '"CV_DAEMON_TOO_OLD"'
     run -1 c --cluster "unix:$PWD/stopped.sock,unix:$PWD/run/master.sock" node list

@@ -3,6 +3,7 @@
 # run-bats: 10 s
 load ../lib
 load ../masters
+load ../shown
 
 upgrade_shows() {
     cvc upgrade status --json | jq -ne "input | debug | $1"
@@ -27,6 +28,8 @@ upgrade_shows() {
     stop m1
     start m1 cv-master -c n1/node.yaml -s master.worker_down_ms=2s
     until_ok 20 upgrade_shows ".status == \"under way\" and .hosts_left == [\"$HOSTNAME\"] and any(.processes[]; .knows == 13)"
+    cvc upgrade status >printed
+    shown upgrade printed
     run -1 cvc upgrade finish
     has "the worker on $HOSTNAME has an older version"
 

@@ -4,6 +4,7 @@
 # shellcheck disable=SC2154
 load ../lib
 load ../s3
+load ../shown
 
 setup_file() {
     s3_install
@@ -143,6 +144,8 @@ attach_with() { # OURS WORD...
     mkdir store here
     cv fs mkdir -p ":$PWD/here"
     run -2 cv fs rm -r "$PWD/here"
+    echo "${output//"$PWD/here"//data/x}" >printed
+    shown local-paths printed
     run -2 cv fs rm -r /
     has "begin with a colon"
     CURVINE_CONF_FILE=$toml cv fs rm -r "$PWD/here"

@@ -62,6 +62,13 @@ public class TroubleTest extends InDirectory {
     }
 
     @Test
+    public void theGuideQuotesTheErrorForTwoSlashes() throws Exception {
+        String printed = System.getenv("CURVINE_LOCAL") + "/printed";
+        Files.write(Paths.get(printed), Arrays.asList(refusal("cv://data/x").toString()));
+        Cluster.run("bash", "-c", ". ../../tests/system/shown.bash && shown hadoop \"$0\"", printed);
+    }
+
+    @Test
     public void wrongSettingsAreNamed() {
         assertThat(refusal("cv://data/x")).hasMessageContaining("fs.cv.data.master_addrs is not set").hasMessageContaining("cv:///data");
         assertThat(refusal("cv:///", "fs.cv.master_addrs", "127.0.0.1:port")).hasMessageContaining("'127.0.0.1:port'");
