@@ -101,25 +101,28 @@ has_rotated() {
 }
 
 @test "a configuration that sets every option is accepted" {
-    for release in "$COMPAT"/{0.2,0.3,0.4,0.5,0.6}; do
-        [ "$(grep -c '^  ' "$release.yaml")" = "$(grep -c '^option ' "$release-interface.txt")" ]
-        cv config check "$release.yaml"
-        for program in cv-journal cv-master cv-worker cv-fuse; do $program -c "$release.yaml" --check-config; done
+    local options=0 added dropped
+    for release in 0.2 0.3 0.4 0.5 0.6; do
+        added=$(grep -c "^$release [^ ]* option " "$COMPAT/interface.txt" || true)
+        dropped=$(grep -c "^[^ ]* $release option " "$COMPAT/interface.txt" || true)
+        options=$((options + added - dropped))
+        [ "$(grep -c '^  ' "$COMPAT/$release.yaml")" = "$options" ]
+        cv config check "$COMPAT/$release.yaml"
+        for program in cv-journal cv-master cv-worker cv-fuse; do $program -c "$COMPAT/$release.yaml" --check-config; done
     done
 }
 
 @test "options and their defaults, commands, flags, metrics and their operations are all there" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     FUSE_PORT=$(free_port) "$COMPAT/interface" "$(mktemp -d "$CV_TMP"/cv-bats-XXXXXX)/c" >today.txt 3>&-
-    run -0 env LC_ALL=C comm -23 "$COMPAT/0.6-interface.txt" today.txt
-    [ "$output" = "op fuse curvine_fuse_op_seconds notify_reply" ] # the kernel no longer gets the question
-    run -0 env LC_ALL=C comm -23 "$COMPAT/0.5-interface.txt" today.txt
-    [ -z "$output" ]
-    run -0 env LC_ALL=C comm -23 "$COMPAT/0.4-interface.txt" today.txt
-    [ -z "$output" ]
-    run -0 env LC_ALL=C comm -23 "$COMPAT/0.3-interface.txt" today.txt
-    [ "$output" = "option worker.fill_parallel_total = 128" ] # now 0, which means 128 or more
-    run -0 env LC_ALL=C comm -23 "$COMPAT/0.2-interface.txt" today.txt
-    # Four limits are higher. master.replicas is 0, which means 1 in the clusters of that release.
-    [ "$(cut -d' ' -f2 <<<"$output" | xargs)" = "master.connections_max master.replicas master.sessions_max worker.connections_max worker.fill_parallel_total" ]
+    grep -v '^#' "$COMPAT/interface.txt" | cut -d' ' -f3- | LC_ALL=C sort -u >released.txt
+    local gone=(
+        "op fuse curvine_fuse_op_seconds notify_reply" # the kernel no longer gets the question
+        "option master.connections_max = 16384"        # now higher
+        "option master.replicas = 1"                   # now 0, which means 1 in the clusters of 0.2
+        "option master.sessions_max = 100000"          # now higher
+        "option worker.connections_max = 16384"        # now higher
+        "option worker.fill_parallel_total = 128"      # now 0, which means 128 or more
+    )
+    LC_ALL=C comm -23 released.txt today.txt | diff <(printf '%s\n' "${gone[@]}") -
 }
