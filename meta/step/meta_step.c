@@ -515,8 +515,12 @@ void directory_changed(struct run *u, struct meta_inode *d, int entries, int lin
     d->nlink += (uint32_t)links;
     d->change++;
     d->mtime_ns = d->ctime_ns = inode_time(u);
-    if (d->attachment) /* the store lacks this change of names, too */
-        attachment_written(u, d->attachment);
+    if (!d->attachment)
+        return;
+    attachment_written(u, d->attachment); /* the store lacks this change of names, too */
+    /* One request can create a directory and its first name. With equal times, the directory would count as unchanged,
+     * and its time would be fetched from the bucket (meta_date.c). */
+    d->btime_ns -= d->btime_ns == d->mtime_ns;
 }
 
 _Static_assert(INODE_STAGED == ATTR_STAGED && INODE_UNCHECKED == ATTR_UNCHECKED, "clients see the flags of the row");

@@ -34,7 +34,7 @@ kill_leader() {
     kill -KILL "$(pid_of "master-$leader")$([ "$leader" != 1 ] || pid_of master)"
 }
 
-through_gateway() { # PATH
+through_gateway() { # PATH [OPTION...]
     curl -sSf --aws-sigv4 aws:amz:us-east-1:s3 --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
-        -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$AWS_ENDPOINT_URL/$1"
+        -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:2}" "$AWS_ENDPOINT_URL/$1"
 }

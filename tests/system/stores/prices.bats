@@ -137,6 +137,17 @@ epoch() {
     until_ok 20 through_gateway data/a/b
 }
 
+@test "the directories that a new key implies cost no LIST for their times" {
+    echo t/old/f >keys
+    inventory
+    attach --rw --param max_staleness=1h
+    c fs ls :/data :/data/t
+    for day in {1..3}; do through_gateway "data/t/$day/attempt/f" -X PUT -d x; done
+    count_anew
+    c fs stat :/data/t/{1..3} :/data/t/{1..3}/attempt
+    [ "$(requests LIST)" = 0 ]
+}
+
 @test "a directory stays when the file that vouched for it has gone, and goes with its last key" {
     printf '%s\n' a/b/{f,g} x >keys
     inventory
