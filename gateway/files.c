@@ -69,9 +69,20 @@ int files_run_as(struct curvine *cv, uint32_t head_flags, struct curvine_request
 int files_stat(struct curvine *cv, const char *path, struct curvine_attr *ret)
 {
     struct curvine_request q = {.op = CURVINE_LOOKUP, .path = path};
-    int r = files_run(cv, &q);
+    int r = files_run_as(cv, OP_AS_OBJECT, &q);
     if (r == 0)
         *ret = q.attr;
+    return r;
+}
+
+int files_fetch_time(struct curvine *cv, struct curvine_attr *attr)
+{
+    struct curvine_request q = {.op = CURVINE_GETATTR, .inode = attr->inode};
+    if (!S_ISDIR(attr->mode) || !(attr->flags & (ATTR_IN_BUCKET | CURVINE_READ_ONLY)))
+        return 0;
+    int r = files_run(cv, &q);
+    if (r == 0)
+        *attr = q.attr;
     return r;
 }
 
@@ -79,7 +90,7 @@ int files_open(struct curvine *cv, const char *path, uint32_t flags, struct curv
                struct curvine_attr *ret_attr)
 {
     struct curvine_request q = {.op = CURVINE_OPEN, .path = path, .flags = flags | O_NOFOLLOW};
-    int r = files_run(cv, &q);
+    int r = files_run_as(cv, OP_AS_OBJECT, &q);
     if (r < 0)
         return r;
     *ret = q.file;

@@ -32,7 +32,10 @@ int files_run(struct curvine *cv, struct curvine_request *q);
 /* Like files_run(), with these flags in the head of the request (wire/objects.h). */
 int files_run_as(struct curvine *cv, uint32_t head_flags, struct curvine_request *q);
 
+/* Looks a path up. A directory of a bucket may lack its time, since that can cost a LIST (meta/step/meta_date.h). */
 int files_stat(struct curvine *cv, const char *path, struct curvine_attr *ret);
+/* Completes the attributes of such a directory, for a response that shows its time. It bypasses the name cache. */
+int files_fetch_time(struct curvine *cv, struct curvine_attr *attr);
 /* Opens a file by path. ret_attr may be NULL. */
 int files_open(struct curvine *cv, const char *path, uint32_t flags, struct curvine_file **ret,
                struct curvine_attr *ret_attr);

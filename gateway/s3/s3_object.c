@@ -333,7 +333,8 @@ bool place_refresh(struct call *c, const struct place *at)
 
 int directory_is_object(struct curvine *cv, uint64_t inode, const char *tag)
 {
-    struct client_listing d cleanup(client_listing_fini) = {.cv = cv, .inode = inode, .page_max = 4};
+    struct client_listing d cleanup(client_listing_fini) = {
+        .cv = cv, .inode = inode, .flags = READDIR_OBJECTS, .page_max = 4};
     int r;
     if (*tag)
         return !equals(tag, TAG_IMPLICIT);
@@ -348,6 +349,11 @@ static bool is_of_kind(const struct call *c, const struct place *at, uint32_t mo
     return at->directory ? S_ISDIR(mode) : peer_is_file(c, mode);
 }
 
+static bool is_read(const struct call *c)
+{
+    return equals(c->x->method, "GET") || equals(c->x->method, "HEAD");
+}
+
 static int describe(struct call *c, const struct place *at, struct object *o)
 {
     if (!is_of_kind(c, at, o->attr.mode))
@@ -357,7 +363,7 @@ static int describe(struct call *c, const struct place *at, struct object *o)
     if (r == 0 && at->directory && !peer_shows_directory(c, &o->attr, o->record.tag) &&
         (r = directory_is_object(c->cv, o->attr.inode, o->record.tag)) == 0)
         return -ENOENT;
-    if (r < 0)
+    if (r < 0 || (is_read(c) && (r = files_fetch_time(c->cv, &o->attr)) < 0))
         return r;
     o->tag = tag_for(c, &o->attr, o->record.shown);
     o->size = at->directory ? 0 : o->attr.size;
@@ -408,8 +414,7 @@ enum find_mode { PEEK, FIND, OPEN };
  * directory. */
 static uint32_t lookup_flags(const struct call *c, const struct place *at, enum find_mode how)
 {
-    const bool reads = equals(c->x->method, "GET") || equals(c->x->method, "HEAD");
-    return how == PEEK ? OP_MAY_BE_OLD : reads && !at->directory ? OP_WANTS_FILE | OP_AS_OBJECT : 0;
+    return how == PEEK ? OP_MAY_BE_OLD : OP_AS_OBJECT | (is_read(c) && !at->directory ? OP_WANTS_FILE : 0);
 }
 
 /* Finds an object. It retries, because a file that is replaced between two steps is gone although its key still

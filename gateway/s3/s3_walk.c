@@ -191,7 +191,8 @@ static int find_start(struct level *l, const char *start, char ret[FILES_NAME_MA
  * store only when a listing begins at its start. */
 static int begin_listing(struct walk *w, uint64_t directory)
 {
-    struct client_listing d cleanup(client_listing_fini) = {.cv = w->call->cv, .inode = directory, .page_max = 1};
+    struct client_listing d cleanup(client_listing_fini) = {
+        .cv = w->call->cv, .inode = directory, .flags = READDIR_OBJECTS, .page_max = 1};
     int r = param_of(w->call->x, "continuation-token") || param_of(w->call->x, "marker") ? 0 : client_listing_next(&d);
     return r < 0 && !files_is_missing(r) ? r : 0;
 }

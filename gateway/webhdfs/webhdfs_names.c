@@ -56,8 +56,8 @@ int web_get_status(struct web_call *c)
 {
     struct curvine_attr attr;
     int r = web_stat(c, c->path, &attr);
-    if (r < 0)
-        return r;
+    if (r < 0 || (r = files_fetch_time(c->cv, &attr)) < 0)
+        return r == -ESTALE ? -ENOENT : r;
     put(&c->x->body, "{\"FileStatus\":");
     put_status(c, "", &attr);
     put(&c->x->body, "}");

@@ -21,7 +21,7 @@
  * directory that has a quota or a key also gives -CV_CONFLICT. */
 #define OP_IF_UNUSED (1u << 30)
 
-/* readdir.flags, with READDIR_TAGS: the tags are those of OBJECT_XATTR. */
+/* readdir.flags: fetch no times for subdirectories. With READDIR_TAGS, the tags are those of OBJECT_XATTR. */
 #define READDIR_OBJECTS 0x100u
 
 /*
@@ -54,7 +54,7 @@ static inline bool exceeds_object(uint32_t attr_flags, uint64_t size)
 #define OP_MAY_BE_OLD  (1u << 25) /* a listing of any age will do: the bucket will check the condition */
 #define OP_QUERY_STORE (1u << 26) /* lookup with --rw: query the store for this one name */
 /* Follow S3's rules: an unlink deletes whatever object the key has, and neither an unlink nor a mkdir creates an object
- * for a directory. A publish takes escaped names (ufs/ufs_escape.h). */
+ * for a directory. A publish takes escaped names (ufs/ufs_escape.h). A lookup fetches no time for a directory. */
 #define OP_AS_OBJECT (1u << 27)
 /* For a lookup or walk, from level 13 on: the caller wants to read the last name as a file. Finding its object is
  * enough, even if the bucket also has a directory of that name. With OP_AS_OBJECT, -ENOENT only says that there is no

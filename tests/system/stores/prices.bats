@@ -148,6 +148,26 @@ epoch() {
     [ "$(requests LIST)" = 0 ]
 }
 
+@test "the gateway pays no LIST for the time of a directory, unless it shows that time" {
+    printf '%s\t{"time": 1600000000, "body": ""}\n' t/{a,b}/{1,2}/f t/{c,d}/1/f t/empty/ >keys
+    inventory
+    attach --rw --param max_staleness=1h --param attributes=none
+    list() { through_gateway "data?delimiter=%2F&list-type=2&prefix=${1//\//%2F}"; }
+    list t/
+    count_anew
+    for prefix in t/a/ t/a/{1,2}/; do list "$prefix"; done
+    [ "$(requests LIST)" = 3 ]
+    count_anew
+    list t/b/1
+    run -22 through_gateway data/t/c/ -I
+    [ "$(requests LIST)" = 2 ]
+
+    through_gateway data/t/d/1/f
+    curl -sSf "$AWS_ENDPOINT_URL/webhdfs/v1/data/t/d/1?op=GETFILESTATUS&delegation=$(c auth token local-s3)" |
+        grep '"modificationTime":1600000000'
+    through_gateway data/t/empty/ -I | grep -i '^last-modified: .* Sep 2020'
+}
+
 @test "a directory stays when the file that vouched for it has gone, and goes with its last key" {
     printf '%s\n' a/b/{f,g} x >keys
     inventory
