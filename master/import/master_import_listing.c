@@ -151,7 +151,7 @@ static void listing_end(struct listing *l)
     m->listing_counts[d->inode % META_LISTING_COUNTS]--;
     d->account.listed = error == 0 && !l->more;
     d->account.names = max(l->names_before + l->seen.count, d->account.listed ? 0 : d->account.names);
-    d->account.has_subdirectories = l->date.directories > 0;
+    d->account.subdirectories = l->date.directories;
     d->account.credit = d->account.period_ns = 0;
     if (d->account.listed) {
         note_listed(l);

@@ -63,7 +63,7 @@
  * - In a writable attachment, the leader lists a directory before the first change in it. It uses prefetched metadata
  *   only briefly, and only until write-back next changes a store. Each file takes a HEAD, even with a preview.
  * - If each object needs a HEAD for its metadata, the leader makes no guesses. It still renews listings, and still
- *   lists small directories ahead of a program that walks a tree.
+ *   lists small directories ahead of a program that walks a tree. The price of a page includes its HEADs.
  * - With prefetch=no, and in stores that are not buckets, the leader makes no guesses either.
  */
 #include "master/import/master_import_plan.h"
@@ -105,18 +105,20 @@ static bool is_large(const struct import_account *a)
     return !a->listed && a->names >= IMPORT_PAGE_KEYS;
 }
 
-/* Returns the credit that one page of a listing costs. The first listing may send a HEAD for the metadata of each
- * object. */
-static uint32_t page_price_of(const struct import_facts *f)
-{
-    const bool describes =
-        !f->account.listed && (f->guess == GUESS_LISTED || (f->guess == GUESS_NOTHING && f->restores));
-    return IMPORT_PAGE_HEADS + (describes ? (uint32_t)min(f->account.names, (uint64_t)IMPORT_PAGE_KEYS) : 0);
-}
-
 static uint64_t pages_of(const struct import_account *a)
 {
     return (a->names - (a->listed && a->names)) / IMPORT_PAGE_KEYS + 1;
+}
+
+/* Returns the credit that one page of a listing costs. The first listing may send a HEAD for the metadata of each
+ * name. Later ones remember that of files, but repeat the HEAD for the owner and mode of each subdirectory. */
+static uint32_t page_price_of(const struct import_facts *f)
+{
+    const struct import_account *a = &f->account;
+    if (f->guess != GUESS_LISTED && !(f->guess == GUESS_NOTHING && f->restores))
+        return IMPORT_PAGE_HEADS;
+    const uint64_t heads = !a->listed ? a->names : f->restores ? a->subdirectories / pages_of(a) : 0;
+    return IMPORT_PAGE_HEADS + (uint32_t)min(heads, (uint64_t)IMPORT_PAGE_KEYS);
 }
 
 /* Returns whether the directory's lookups have earned a speculative listing. Where a cached first page serves lookups,
@@ -280,7 +282,7 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
     const bool is_small = a->names < IMPORT_PAGE_KEYS;
     /* Without speculative listings, list only if all names are needed or lookups come in a burst. In a bucket, a burst
      * is worth one page at most, and no listing that sends a HEAD for each subdirectory every time. */
-    const bool is_cheap = is_small && !(a->has_subdirectories && f->restores && f->guess == GUESS_LISTED);
+    const bool is_cheap = is_small && !(a->subdirectories && f->restores && f->guess == GUESS_LISTED);
     if (!guesses && !(w->name.n && serves_later && f->is_bucket))
         return needs_all || (burst && (is_cheap || !f->is_bucket)) ? PLAN_LIST : PLAN_LOOKUP;
     p->by_preview = may_use_preview(f, w);

@@ -16,7 +16,7 @@
 struct import_account {
     uint64_t names;             /* a lower bound of the directory's number of names */
     bool listed;                /* `names` was exact at the last listing */
-    bool has_subdirectories;    /* the last listing has found some */
+    uint32_t subdirectories;    /* how many the last listing has found */
     uint64_t credit, period_ns; /* the credit for speculative listings, in HEADs; when it began to accrue */
     uint64_t last_name;         /* hash of the name that was looked up last */
     uint64_t window_ns;         /* when the counting of lookups began */

@@ -168,6 +168,18 @@ epoch() {
     through_gateway data/t/empty/ -I | grep -i '^last-modified: .* Sep 2020'
 }
 
+@test "one partition of a large table does not pay a HEAD for each other one" {
+    printf '%s\n' t/{1000..2099}/f >keys
+    inventory
+    attach --param max_staleness=1h --param attributes=metadata
+    c fs ls :/data/t >/dev/null
+    expire
+    listings=$(master_metric curvine_master_ufs_listings_total)
+    through_gateway data/t/1500/f
+    [ "$(master_metric curvine_master_ufs_listings_total)" = "$listings" ] # a listing would send its HEADs later
+    [ "$(requests HEAD)" -le 20 ]
+}
+
 @test "a directory stays when the file that vouched for it has gone, and goes with its last key" {
     printf '%s\n' a/b/{f,g} x >keys
     inventory
