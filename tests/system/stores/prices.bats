@@ -162,7 +162,7 @@ epoch() {
     run -22 through_gateway data/t/c/ -I
     [ "$(requests LIST)" = 2 ]
 
-    through_gateway data/t/d/1/f
+    through_gateway data/t/d/1/f -I
     curl -sSf "$AWS_ENDPOINT_URL/webhdfs/v1/data/t/d/1?op=GETFILESTATUS&delegation=$(c auth token local-s3)" |
         grep '"modificationTime":1600000000'
     through_gateway data/t/empty/ -I | grep -i '^last-modified: .* Sep 2020'
