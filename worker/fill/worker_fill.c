@@ -18,7 +18,7 @@
 #include "worker/fill/worker_flight.h"
 
 #define GET_MS_MIN 1000   /* a range fetch gets at least this long, even if the request's deadline is nearer */
-#define GET_MS_MAX 120000 /* the longest timeout of a range fetch */
+#define GET_MS_MAX 120000 /* the latest deadline of a range fetch; one that makes progress may outlast it */
 #define POLL_MS    100    /* interval between checks of a fetch's progress, for BLOCK_PATIENT */
 #define PASSED_MAX 16     /* readers that may bypass one range fetch; further readers wait for it */
 
@@ -82,7 +82,7 @@ static void raise_priority(struct flight *f, const struct fill_wait *w)
 {
     const enum ufs_priority priority = run_priority((struct run_kind){.ahead = w->ahead, .load = w->load});
     list_for_each (e, &f->runs) {
-        struct run *r = list_entry(e, struct run, of_flight);
+        struct fetch_run *r = list_entry(e, struct fetch_run, of_flight);
         if (!(bits_run(r->first, r->count) & w->left) || priority >= r->fetch.priority)
             continue;
         r->op.priority = priority;
@@ -103,7 +103,7 @@ static bool may_bypass(struct flight *f, const struct fill_wait *w)
         !fetch_queue_has_capacity(&f->fill->queue, f->block.attachment))
         return false;
     list_for_each (e, &f->runs) {
-        struct run *r = list_entry(e, struct run, of_flight);
+        struct fetch_run *r = list_entry(e, struct fetch_run, of_flight);
         const bool arrives = r->requested_ns && clock_ns() > r->requested_ns + line->least_delay_ns &&
                              (uint32_t)__builtin_ctzll(w->left) <= r->at / BLOCK_CHUNK_BYTES;
         if (bits_run(r->first, r->count) & w->left && (arrives || ++r->passed > PASSED_MAX))
@@ -156,8 +156,8 @@ static void let_readers_bypass(struct flight *f)
 
 /* ---- the steps of fetching a block ---- */
 
-/* Ask the master which object has the block, but only if no peer has a wanted chunk. So blocks can be copied from peers
- * even while no master responds. */
+/* Ask the master which object has the block, but only if some wanted chunk is at none of the peers. So blocks can be
+ * copied from peers even while no master responds. */
 static void request_origin(struct flight *f)
 {
     uint64_t wanted = 0, deadline_ns = 0;
@@ -194,7 +194,7 @@ static void flight_advance(struct flight *f)
         loop_timer_start(f->fill->loop, &f->trial, clock_ns() + STORE_TRIAL_MS * NS_PER_MS);
     if (f->sources.store_failed)
         list_for_each (e, &f->runs)
-            run_yield(list_entry(e, struct run, of_flight));
+            run_yield(list_entry(e, struct fetch_run, of_flight));
     if (f->known)
         let_readers_bypass(f);
     list_for_each (e, &f->waits) {
@@ -291,7 +291,7 @@ static uint64_t progress_of(struct worker_fill *all, struct rec_block block, uin
         return 0;
     uint64_t progress_ns = f->progress_ns;
     list_for_each (e, &f->runs)
-        progress_ns = max(progress_ns, run_progress_ns(list_entry(e, struct run, of_flight)));
+        progress_ns = max(progress_ns, run_progress_ns(list_entry(e, struct fetch_run, of_flight)));
     return progress_ns;
 }
 

@@ -83,7 +83,7 @@ static bool ask_for_sweep(void)
     return true;
 }
 
-TEST(deletions_go_on)
+TEST(deletions_go_on_beside_an_unlink_that_is_stuck)
 {
     begin();
     cache(1, TIER_SSD);
@@ -135,7 +135,7 @@ TEST(deletions_pass_a_file_that_a_stuck_move_has_in_hand)
     end();
 }
 
-TEST(sweeps_go_on)
+TEST(sweeps_go_on_beside_a_write_of_the_index_that_is_stuck)
 {
     begin();
     cache(1, TIER_SSD);
@@ -549,7 +549,7 @@ static int result_of_run(void *arg)
     struct flight **f = core->fill->flights;
     while (!*f)
         f++;
-    return list_entry((*f)->runs.next, struct run, of_flight)->result;
+    return list_entry((*f)->runs.next, struct fetch_run, of_flight)->result;
 }
 
 TEST(no_chunk_is_sealed_when_a_get_ends_well_after_a_write_has_failed)

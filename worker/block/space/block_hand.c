@@ -333,9 +333,9 @@ static uint64_t freed_with(const struct pass *p, uint64_t more)
     return p->freed.now + more + (p->hard ? p->freed.later : 0);
 }
 
-/* Run the eviction clock until at least `bytes` are freed, or further rounds would free nothing. With `hard`, it then
- * evicts all clean data that it can, and also counts space that is free only when clients close their files. p->in_use
- * says whether clean data stayed. evict_lock held. */
+/* Run the eviction clock until at least `bytes` are freed, or further rounds would free nothing. With `hard`, it
+ * continues in the second case, with the last resorts of pass.hard, and also counts space that is free only when
+ * clients close their files. p->in_use says whether clean data stayed. evict_lock held. */
 static int run_hand(struct block_store *s, uint64_t bytes, bool hard, struct pass *p)
 {
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
@@ -348,7 +348,7 @@ static int run_hand(struct block_store *s, uint64_t bytes, bool hard, struct pas
         p->held_for += p->count > 0;
         r = freed_with(p, p->waiting) >= bytes || p->held_for > BATCH_STEPS ? flush(s, p) : step(s, p);
         if (p->freed.now > before || (p->over && hard && !p->hard)) {
-            p->hard |= p->over;
+            p->hard |= p->over && hard;
             p->rounds = 0;
             p->over = false;
         }
