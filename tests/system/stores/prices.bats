@@ -137,6 +137,49 @@ epoch() {
     until_ok 20 through_gateway data/a/b
 }
 
+@test "the directories that a new key implies cost no LIST for their times" {
+    echo t/old/f >keys
+    inventory
+    attach --rw --param max_staleness=1h
+    c fs ls :/data :/data/t
+    for day in {1..3}; do through_gateway "data/t/$day/attempt/f" -X PUT -d x; done
+    count_anew
+    c fs stat :/data/t/{1..3} :/data/t/{1..3}/attempt
+    [ "$(requests LIST)" = 0 ]
+}
+
+@test "the gateway pays no LIST for the time of a directory, unless it shows that time" {
+    printf '%s\t{"time": 1600000000, "body": ""}\n' t/{a,b}/{1,2}/f t/{c,d}/1/f t/empty/ >keys
+    inventory
+    attach --rw --param max_staleness=1h --param attributes=none
+    list() { through_gateway "data?delimiter=%2F&list-type=2&prefix=${1//\//%2F}"; }
+    list t/
+    count_anew
+    for prefix in t/a/ t/a/{1,2}/; do list "$prefix"; done
+    [ "$(requests LIST)" = 3 ]
+    count_anew
+    list t/b/1
+    run -22 through_gateway data/t/c/ -I
+    [ "$(requests LIST)" = 2 ]
+
+    through_gateway data/t/d/1/f -I
+    curl -sSf "$AWS_ENDPOINT_URL/webhdfs/v1/data/t/d/1?op=GETFILESTATUS&delegation=$(c auth token local-s3)" |
+        grep '"modificationTime":1600000000'
+    through_gateway data/t/empty/ -I | grep -i '^last-modified: .* Sep 2020'
+}
+
+@test "one partition of a large table does not pay a HEAD for each other one" {
+    printf '%s\n' t/{1000..2099}/f >keys
+    inventory
+    attach --param max_staleness=1h --param attributes=metadata
+    c fs ls :/data/t >/dev/null
+    expire
+    listings=$(master_metric curvine_master_ufs_listings_total)
+    through_gateway data/t/1500/f
+    [ "$(master_metric curvine_master_ufs_listings_total)" = "$listings" ] # a listing would send its HEADs later
+    [ "$(requests HEAD)" -le 20 ]
+}
+
 @test "a directory stays when the file that vouched for it has gone, and goes with its last key" {
     printf '%s\n' a/b/{f,g} x >keys
     inventory
