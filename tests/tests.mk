@@ -227,7 +227,7 @@ s3-servers: all tools ## the checks of a store, large files and freezes on MinIO
 	@PATH=$$(tests/s3/real/install):$$PATH unshare --net sh -c 'ip link set lo up && exec env "$$@"' - $(run_alone) tests/s3/real/servers.bats
 
 .PHONY: clouds clouds-model namesakes-jobs
-cloud_files := $(or $(T),stores appends rules credentials cluster renewals publish connectors namesakes)
+cloud_files := $(or $(T),stores appends rules credentials identities cluster renewals publish connectors namesakes)
 clouds: all tools servers python-wheel $(if $(filter namesakes,$(cloud_files)),namesakes-jobs) ## Azure, Google and Alibaba against Azurite, fake-gcs-server and the makers' SDKs; needs npm and go (T=rules: one file)
 	@tests/clouds/install > /dev/null
 	@$(run_alone) $(cloud_files:%=tests/clouds/%.bats)

@@ -1,9 +1,9 @@
-"""Read the object lake/k with a vendor's SDK and its default credentials: read_object.py CLOUD STORE. For tests/s3/small-clouds."""
+"""Read the object lake/k with a vendor's SDK and its default credentials: read_object.py CLOUD STORE SECONDS. For tests/s3/small-clouds."""
 import signal
 import sys
 
-cloud, store = sys.argv[1:]
-signal.alarm(60)  # some SDKs retry an unreachable service for minutes
+cloud, store, seconds = sys.argv[1:]
+signal.alarm(int(seconds))
 
 
 def aws():
