@@ -28,6 +28,7 @@ static const struct {
     [UFS_WRITE_TAGS] = {"set the tags of", UFS_CAN_TAG},
     [UFS_WRITE_FINISH] = {"set the ACL of", UFS_CAN_DESCRIBE},
     [UFS_WRITE_APPEND] = {"append to", UFS_CAN_APPEND},
+    [UFS_WRITE_SWEEP] = {"delete the temporary files of", UFS_CAN_RENAME},
     [UFS_WRITE_BEGIN] = {"begin to upload"},
     [UFS_WRITE_PART] = {"upload a part of", 0, true},
     [UFS_WRITE_PART_COPY] = {"copy a part of", UFS_CAN_COPY_PARTS, true},

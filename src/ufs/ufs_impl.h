@@ -2,6 +2,8 @@
 /* The interface that a store's driver implements, and the helpers that it may use (ufs_impl.c). Only for src/ufs. */
 #pragma once
 
+#include <inttypes.h>
+
 #include "ufs/ufs_directory.h"
 #include "ufs/ufs_http.h"
 #include "ufs/ufs_write.h"
@@ -9,6 +11,7 @@
 /* Our temporary objects (unfinished files and test objects) have names that begin like this. Listings leave them
  * out. */
 #define UFS_HIDDEN        ".curvine-upload-"
+#define UFS_TEMPORARY     UFS_HIDDEN "%016" PRIx64 "-" /* the start of a temporary file's name, with its write's tag */
 #define UFS_TAG_XATTR     "user.curvine.write"   /* the xattr with a write's tag, in stores without object metadata */
 #define UFS_SYMLINK_XATTR "user.curvine.symlink" /* in a store without symlinks: the target of the emulated symlink */
 

@@ -17,6 +17,9 @@
  * repeat a write after a crash. After a failure other than -CV_STALE_IDENTITY, or a cancellation, the write may still
  * have happened: ufs_stat() shows that in entry.tag and entry.unfinished.
  *
+ * Temporary files. A store that renames writes a file under a hidden name beside its key. A write that fails or is cancelled
+ * deletes that file before it ends, which can take a few seconds. UFS_WRITE_SWEEP deletes what a killed process has left.
+ *
  * Inheritance. A write changes only what it names. Everything else comes from the *previous* object, which is the source of a copy,
  * or else the one at `previous`: a bucket's headers, metadata, encryption, storage class, tags and ACL; a file's ACL and xattrs.
  *
@@ -93,6 +96,8 @@ enum ufs_write_kind {
     UFS_WRITE_TAGS, /* key, attributes.description: its x-amz-tagging replaces the tags. The identity stays. -ENOENT */
     UFS_WRITE_FINISH, /* key, tag, size -> ; does the rest of the write with that tag, whose entry is `unfinished` */
     UFS_WRITE_APPEND, /* key, expect (needed), source, size -> ; the source's bytes from expect->size on. Not atomic */
+    UFS_WRITE_SWEEP, /* key, tag; in a store that renames. Deletes the temporary files that interrupted writes with this tag
+                      * have left beside the key. No such write may still run */
     UFS_WRITE_PROBE, /* tests that we may write and delete. Makes and removes an object that listings hide; op->message may remark.
                       * With expect: tests that COMPLETE enforces such a condition, else -CV_NO_CONDITIONS */
     /* Uploads in parts. -CV_UPLOAD_GONE: the store does not know upload_id.
@@ -142,8 +147,8 @@ struct ufs_write {
     struct ufs_from from;
     struct text previous; /* PUT, MKDIR, BEGIN, COMPLETE: the key to inherit from, which may be `key`; empty: none */
     struct buf *ret_description;
-    /* Set to true if a request had no clear response, so the store may execute it later, even after a success. May be
-     * NULL. */
+    /* Set to true if a request had no clear response, so the store may execute it later, even after a success. Also set
+     * if a temporary file may be left. May be NULL. */
     bool *in_doubt;
     struct text upload_id;
     char *ret_upload_id; /* receives the upload's id, up to UFS_UPLOAD_ID_MAX bytes */

@@ -60,7 +60,8 @@ struct task {
         void (*uploaded)(struct ufs_upload *up);
         void (*deleted)(struct task *t);
     } segments;
-    bool may_have_orphan_uploads; /* the step may have open multipart uploads whose ids were never recorded */
+    bool may_have_orphan_uploads;  /* the step may have open multipart uploads whose ids were never recorded */
+    bool may_have_temporary_files; /* an earlier attempt may have left one in the store */
     unsigned orphan_uploads;
     uint64_t orphan_uploads_until_ns; /* no upload of this step began later than this wall-clock time */
     char orphan_upload_id[UFS_UPLOAD_ID_MAX];
@@ -90,7 +91,7 @@ void task_note(struct task *t, int error, const char *message);
 void task_end(struct task *t, enum writeback_outcome outcome);
 void task_fail(struct task *t, int error, const char *message);
 
-/* Aborts the step's open multipart uploads, and calls task_end() (writeback_sweep.c). */
+/* Aborts the step's open multipart uploads, deletes its temporary files, and calls task_end() (writeback_sweep.c). */
 void task_sweep_and_end(struct task *t, enum writeback_outcome outcome);
 
 /*

@@ -6,6 +6,8 @@
  * A bucket does not say who began an upload, and other programs have some, too. So this file aborts only an upload to
  * the step's own key that began between the step and its last attempt. The step ends only after that, so a new leader
  * or worker repeats an interrupted clean-up.
+ *
+ * In a store that renames, an earlier attempt may also have left a temporary file. Its name has the step's tag.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -19,7 +21,7 @@
 
 static void abort_next_upload(struct task *t);
 
-/* Handles the response to a listing or an abort of uploads. Only a temporary failure keeps the step open for a retry,
+/* Handles the response to a request of the clean-up. Only a temporary failure keeps the step open for a retry,
  * since a store that refuses will refuse again. */
 static void on_response(struct ufs_op *op)
 {
@@ -60,12 +62,20 @@ static void abort_orphan_upload(struct task *t, struct ufs *u)
     t->orphan_upload_id[0] = '\0';
 }
 
+static void delete_temporary_files(struct task *t, struct ufs *u)
+{
+    t->may_have_temporary_files = false;
+    ufs_write(u, &t->op, &(struct ufs_write){UFS_WRITE_SWEEP, text_of(t->key), .tag = t->what.tag}, on_response);
+}
+
 static void abort_next_upload(struct task *t)
 {
     if (t->orphan_upload_id[0])
         task_with_store(t, abort_orphan_upload);
     else if (t->may_have_orphan_uploads && t->what.begun_ns && t->orphan_uploads++ < ORPHAN_UPLOADS_MAX)
         task_with_store(t, list_uploads);
+    else if (t->may_have_temporary_files)
+        task_with_store(t, delete_temporary_files);
     else
         task_end(t, t->outcome);
 }

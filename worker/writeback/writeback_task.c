@@ -493,6 +493,10 @@ static void on_key_stat(struct ufs_op *op)
     t->checked = true;
     if (op->result < 0 && op->result != -ENOENT && !is_impossible(op->result))
         return task_fail(t, op->result, op->message);
+    /* HttpFS deletes an object before it renames the new one. If this attempt cannot write the file again, the
+     * temporary file may be the only copy. */
+    if (!there && t->what.expect.key.n && (t->what.base.key.n || t->what.flags & WRITEBACK_CHECK))
+        t->may_have_temporary_files = false;
     bool is_previous = there && was_placed(t, op->ufs, &op->entry.identity);
     if (is_previous && is_renamed(t))
         return task_with_store(t, stat_previous);
@@ -690,6 +694,7 @@ static void begin(struct task *t, struct ufs *u)
     t->copies_parts = ufs_abilities(u) & UFS_CAN_COPY_PARTS;
     t->may_have_orphan_uploads = !bad && (t->what.flags & WRITEBACK_AGAIN || t->began_early) &&
                                  (t->what.size > t->part_bytes || t->upload.in_parts);
+    t->may_have_temporary_files = !bucket && !directory && !deletes && t->what.flags & WRITEBACK_AGAIN;
     if (t->what.flags & WRITEBACK_EARLY)
         return begin_early(t, u);
     if (!bad && directory && t->what.flags & WRITEBACK_IF_MISSING)

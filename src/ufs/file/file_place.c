@@ -10,7 +10,8 @@
 #include "base/random.h"
 #include "ufs/file/file_write.h"
 
-#define COPY_BYTES (64ull << 20) /* bytes that are copied between two checks for cancellation */
+#define COPY_BYTES  (64ull << 20) /* bytes that are copied between two checks for cancellation */
+#define ASIDE_NAMES 8             /* a sweep finds the temporary files of this many killed attempts */
 
 static int open_directory(int root, char *path, size_t n)
 {
@@ -74,22 +75,54 @@ int file_check_key(struct file_write *x)
     return fsync(x->parent) < 0 ? -errno : FILE_DONE;
 }
 
-void file_name_aside(struct file_write *x)
+static void name_aside(const struct file_write *x, uint64_t number, char name[FILE_NAME_BYTES])
 {
-    snprintf(x->aside, sizeof(x->aside), UFS_HIDDEN "%016" PRIx64 ".new", random_u64());
+    snprintf(name, FILE_NAME_BYTES, UFS_TEMPORARY "%" PRIx64 ".new", x->w->tag, number);
+}
+
+/* Takes the first free one of the tag's numbered names, so that a sweep need not list the directory. */
+int file_make_aside(struct file_write *x, int (*make)(struct file_write *x))
+{
+    int r = -EEXIST;
+    for (unsigned i = 0; r == -EEXIST && i <= ASIDE_NAMES; i++) {
+        name_aside(x, i < ASIDE_NAMES ? i : random_u64(), x->aside);
+        r = make(x);
+    }
+    if (r < 0)
+        x->aside[0] = '\0';
+    return r;
+}
+
+int file_sweep_aside(struct file_write *x)
+{
+    if ((x->parent = file_open_parent(x->root, x->path, false, &x->name)) < 0)
+        return x->parent == -ENOENT || x->parent == -ENOTDIR ? 0 : x->parent;
+    for (unsigned i = 0; i < ASIDE_NAMES; i++) {
+        char name[FILE_NAME_BYTES];
+        name_aside(x, i, name);
+        if (unlinkat(x->parent, name, 0) < 0 && errno != ENOENT)
+            return -errno;
+    }
+    return 0;
+}
+
+static mode_t mode_of_aside(const struct file_write *x)
+{
+    return x->w->attributes.mode ? 0600 : 0666;
+}
+
+static int create_aside(struct file_write *x)
+{
+    x->fd = openat(x->parent, x->aside, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, mode_of_aside(x));
+    return x->fd < 0 ? -errno : 0;
 }
 
 /* Prefers O_TMPFILE, which leaves nothing behind if the process is killed. Falls back to a hidden name, since NFS does
  * not support it. */
 int file_open_aside(struct file_write *x)
 {
-    mode_t mode = x->w->attributes.mode ? 0600 : 0666;
-    x->fd = openat(x->parent, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, mode);
-    if (x->fd >= 0)
-        return 0;
-    file_name_aside(x);
-    x->fd = openat(x->parent, x->aside, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, mode);
-    return x->fd < 0 ? -errno : 0;
+    x->fd = openat(x->parent, ".", O_TMPFILE | O_WRONLY | O_CLOEXEC, mode_of_aside(x));
+    return x->fd >= 0 ? 0 : file_make_aside(x, create_aside);
 }
 
 int file_write_all(int fd, const void *p, size_t n, uint64_t offset)
@@ -164,17 +197,22 @@ int file_move_in(struct file_write *x, int dir, const char *name)
         r = renameat(dir, name, x->parent, x->name) < 0 ? -errno : 0;
     if (r < 0)
         return r == -EEXIST && flags ? -CV_STALE_IDENTITY : r;
+    if (name == x->aside) /* another write with this tag may now take the name */
+        x->aside[0] = '\0';
     return fsync(x->parent) < 0 ? -errno : FILE_DONE;
+}
+
+static int link_aside(struct file_write *x)
+{
+    char self[FILE_NAME_BYTES];
+    snprintf(self, sizeof(self), "/proc/self/fd/%d", x->fd);
+    return linkat(AT_FDCWD, self, x->parent, x->aside, AT_SYMLINK_FOLLOW) < 0 ? -errno : 0;
 }
 
 int file_publish(struct file_write *x)
 {
-    char self[FILE_NAME_BYTES];
     int r = file_finish(x);
-    if (r == 0 && !*x->aside) {
-        file_name_aside(x);
-        snprintf(self, sizeof(self), "/proc/self/fd/%d", x->fd);
-        r = linkat(AT_FDCWD, self, x->parent, x->aside, AT_SYMLINK_FOLLOW) < 0 ? -errno : 0;
-    }
+    if (r == 0 && !*x->aside)
+        r = file_make_aside(x, link_aside);
     return r < 0 ? r : file_move_in(x, x->parent, x->aside);
 }

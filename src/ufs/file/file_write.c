@@ -11,13 +11,18 @@
 
 /* ---- steps, on a file thread ---- */
 
+static int make_symlink(struct file_write *x)
+{
+    return symlinkat(x->w->attributes.target.p, x->parent, x->aside) < 0 ? -errno : 0;
+}
+
 static int put_symlink(struct file_write *x)
 {
     const struct ufs_attributes *a = &x->w->attributes;
     struct timespec times[2];
-    file_name_aside(x);
-    if (symlinkat(a->target.p, x->parent, x->aside) < 0)
-        return -errno;
+    int r = file_make_aside(x, make_symlink);
+    if (r < 0)
+        return r;
     file_times_of(a, times);
     utimensat(x->parent, x->aside, times, AT_SYMLINK_NOFOLLOW);
     if (fchownat(x->parent, x->aside, a->uid, a->gid, AT_SYMLINK_NOFOLLOW) < 0 && errno == EDQUOT)
@@ -184,6 +189,7 @@ static const struct row {
     [UFS_WRITE_RENAME] = {rename_key, NULL, UFS_PUT},
     [UFS_WRITE_ATTRIBUTES] = {open_parent, file_set_attributes, UFS_PUT},
     [UFS_WRITE_APPEND] = {open_end, file_finish, UFS_POST, true},
+    [UFS_WRITE_SWEEP] = {file_sweep_aside, NULL, UFS_DELETE},
     [UFS_WRITE_BEGIN] = {file_parts_begin, NULL, UFS_POST},
     [UFS_WRITE_PART] = {file_parts_open, file_parts_record, UFS_PUT, true},
     [UFS_WRITE_PART_COPY] = {file_parts_open, copy, UFS_PUT},

@@ -55,7 +55,10 @@ int file_sweep(int dir);
 int file_open_parent(int root, char *path, bool make, const char **ret_name);
 /* Opens x->parent and checks the condition. FILE_DONE: an earlier run of this write has succeeded. */
 int file_check_key(struct file_write *x);
-void file_name_aside(struct file_write *x);
+/* Chooses x->aside, and calls make(), which must create that name in x->parent or return -EEXIST. */
+int file_make_aside(struct file_write *x, int (*make)(struct file_write *x));
+/* Executes UFS_WRITE_SWEEP. */
+int file_sweep_aside(struct file_write *x);
 /* Opens x->fd as a new, hidden file. */
 int file_open_aside(struct file_write *x);
 /* Copies a range of the file `from` to the same offset in x->fd. */

@@ -118,12 +118,17 @@ static bool try_again(struct hdfs_job *j)
     return true;
 }
 
-static void call_end(struct hdfs_job *j, int result)
+void hdfs_call_clear(struct hdfs_job *j)
 {
     j->query.n = 0;
     j->body = NULL;
     j->web.piece = NULL;
     j->guarded = false;
+}
+
+static void call_end(struct hdfs_job *j, int result)
+{
+    hdfs_call_clear(j);
     j->then(j, result);
 }
 

@@ -79,6 +79,8 @@ void hdfs_call(struct hdfs_job *j, const char *operation, const char *path, void
  * pause, then() gets -EAGAIN and must check the key again. */
 void hdfs_call_guarded(struct hdfs_job *j, const char *operation, const char *path,
                        void (*then)(struct hdfs_job *, int));
+/* Forgets the parameters of a call. Only a call that was cancelled needs this. */
+void hdfs_call_clear(struct hdfs_job *j);
 
 /* Returns the array of FileStatus in a listing, or NULL if the response is no listing. */
 json_t *hdfs_statuses(const json_t *response);

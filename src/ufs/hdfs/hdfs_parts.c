@@ -25,10 +25,10 @@ static bool is_id(const char *s)
 static void on_begun(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
-    if (r == 0)
+    if (r == 0) {
         snprintf(x->w->ret_upload_id, UFS_UPLOAD_ID_MAX, "%s", x->upload + strlen(UFS_HIDDEN));
-    else
-        x->litter = x->upload;
+        x->litter = NULL;
+    }
     hdfs_next(j, r);
 }
 
@@ -43,7 +43,8 @@ static void on_directory(struct hdfs_job *j, int r)
 void hdfs_parts_begin(struct hdfs_write *x)
 {
     hdfs_argument(&x->job, "permission", "700");
-    hdfs_call(&x->job, "MKDIRS", hdfs_path(&x->upload, UFS_HIDDEN "%016" PRIx64, random_u64()), on_directory);
+    x->litter = hdfs_path(&x->upload, UFS_HIDDEN "%016" PRIx64, random_u64());
+    hdfs_call(&x->job, "MKDIRS", x->upload, on_directory);
 }
 
 void hdfs_parts_name(struct hdfs_write *x)

@@ -34,11 +34,6 @@ int hdfs_restore(struct hdfs_write *x)
     return x->result;
 }
 
-static void on_tidied(struct hdfs_job *j, int r)
-{
-    web_job_end(&j->web, hdfs_restore(hdfs_write_of(j)));
-}
-
 void hdfs_next(struct hdfs_job *j, int result)
 {
     struct hdfs_write *x = hdfs_write_of(j);
@@ -60,12 +55,7 @@ void hdfs_next(struct hdfs_job *j, int result)
     }
     if (result >= 0 && x->w->kind == UFS_WRITE_COMPLETE)
         x->litter = x->upload;
-    hdfs_keep(x, min(result, 0));
-    hdfs_argument(j, "recursive", "true");
-    if (x->litter && result != -CV_UNREACHABLE)
-        hdfs_call(j, "DELETE", x->litter, on_tidied);
-    else
-        on_tidied(j, 0);
+    web_job_end(&j->web, min(result, 0));
 }
 
 /* ---- content and attributes ---- */
@@ -80,12 +70,19 @@ static unsigned mode_of(const struct hdfs_write *x, bool while_writing)
     return (S_ISREG(mode) ? mode & ACCESSPERMS : 0644) | S_IRUSR | (while_writing ? S_IWUSR : 0);
 }
 
+static void on_created(struct hdfs_job *j, int r)
+{
+    hdfs_next(j, r == -ENOENT && hdfs_write_of(j)->w->kind == UFS_WRITE_PART ? -CV_UPLOAD_GONE : r);
+}
+
 void hdfs_create(struct hdfs_write *x)
 {
+    if (x->w->kind == UFS_WRITE_PART) /* a late part must not bring back the directory of an aborted upload */
+        hdfs_argument(&x->job, "createparent", "false");
     x->job.body = &x->body;
     hdfs_argument(&x->job, "overwrite", "true");
     hdfs_argument(&x->job, "permission", "%o", mode_of(x, true));
-    hdfs_call(&x->job, "CREATE", x->file, hdfs_next);
+    hdfs_call(&x->job, "CREATE", x->file, on_created);
 }
 
 static bool is_already_set(const struct hdfs_write *x, enum ufs_attribute attribute)
@@ -276,9 +273,9 @@ static void on_key_deleted(struct hdfs_job *j, int r)
 static void delete_key(struct hdfs_job *j, int r)
 {
     if (r < 0)
-        hdfs_next(j, r);
-    else
-        hdfs_call(j, "DELETE", j->key, on_key_deleted);
+        return hdfs_next(j, r);
+    hdfs_write_of(j)->deletes_key = true;
+    hdfs_call(j, "DELETE", j->key, on_key_deleted);
 }
 
 /* Checks the key after a rename has failed, or its response was lost, and decides how to continue. HttpFS cannot

@@ -4,25 +4,9 @@
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "base/random.h"
 #include "ufs/hdfs/hdfs_write.h"
 
 #define STAGES_MAX 16
-
-/* Chooses the name of the temporary file. The temporary file lies beside the key, so that it inherits the group and
- * the ACL of its directory. A symlink becomes a file that holds its target, which UFS_SYMLINK_XATTR repeats. */
-static void name_temporary(struct hdfs_write *x)
-{
-    const char *key = x->job.key, *slash = strrchr(key, '/');
-    struct text target = x->w->attributes.target;
-    x->litter = hdfs_path(&x->file, "%.*s" UFS_HIDDEN "%016" PRIx64 ".new", slash ? (int)(slash + 1 - key) : 0, key,
-                          random_u64());
-    if (target.n) {
-        x->body.source = ufs_memory_source_init(&x->memory, target.p);
-        x->body.size = x->w->size = target.n;
-    }
-    hdfs_next(&x->job, 0);
-}
 
 static void make_directory(struct hdfs_write *x)
 {
@@ -135,12 +119,14 @@ static void check_source(struct hdfs_write *x)
         hdfs_set_mode, hdfs_set_owner
 
 static void (*const stages[UFS_WRITE_KINDS][STAGES_MAX])(struct hdfs_write *x) = {
-    [UFS_WRITE_PUT] = {hdfs_stat_previous, name_temporary, hdfs_create, FINISH_STAGES, hdfs_check_key, hdfs_move_in},
+    [UFS_WRITE_PUT] = {hdfs_stat_previous, hdfs_temporary_name, hdfs_create, FINISH_STAGES, hdfs_check_key,
+                       hdfs_move_in},
     [UFS_WRITE_DELETE] = {delete_key},
     [UFS_WRITE_MKDIR] = {hdfs_stat_previous, make_directory, hdfs_reset_xattrs, hdfs_reset_acl, FINISH_STAGES},
     [UFS_WRITE_ATTRIBUTES] = {hdfs_stat_previous, FINISH_STAGES},
     [UFS_WRITE_RENAME] = {check_source, hdfs_check_key, hdfs_make_parent, hdfs_move_in},
     [UFS_WRITE_APPEND] = {hdfs_stat_previous, hdfs_check_key, append, FINISH_STAGES},
+    [UFS_WRITE_SWEEP] = {hdfs_temporary_sweep},
     [UFS_WRITE_BEGIN] = {hdfs_parts_begin},
     [UFS_WRITE_PART] = {hdfs_parts_name, hdfs_parts_open, hdfs_create, hdfs_check_size},
     [UFS_WRITE_LIST_PARTS] = {hdfs_parts_name, hdfs_parts_list},
@@ -170,6 +156,7 @@ void hdfs_write(struct ufs *u, struct ufs_op *op)
     if (w->kind == UFS_WRITE_MKDIR)
         w->size = 0;
     x->job.fini = fini;
+    x->job.web.before_end = hdfs_temporary_delete;
     x->op = op;
     x->w = w;
     x->stage = stages[w->kind];

@@ -5,6 +5,7 @@
  *
  *      hdfs_write.c   the stages of each kind of write; delete, mkdir, append
  *      hdfs_parts.c   uploads in parts
+ *      hdfs_temporary.c   names and deletes temporary files
  *      hdfs_inherit.c what a new file takes from the previous one
  *      hdfs_reset.c   what a directory loses when a new one takes its name
  *      hdfs_place.c   content, attributes, the condition, the rename
@@ -35,6 +36,14 @@ struct hdfs_write {
     bool in_place;      /* the attributes are set on the existing file, and no new one is written */
     bool foreign_write; /* the file that is changed in place has other content than expected */
     bool key_exists;
+    bool deletes_key; /* the old file is deleted before the rename, so `litter` may be the only copy */
+    bool may_appear;  /* a DataNode has not responded to the CREATE of `litter`, and may still execute it */
+    struct {
+        uint64_t deadline_ns;
+        uint32_t response_ms;
+        struct ufs_watch *watch;
+        bool transient;
+    } caller;  /* the fields of `op` that the deletion of `litter` changes */
     size_t at; /* the progress of a stage; 0 at its start */
     json_t *listing;
     char user[HDFS_NAME_BYTES], group[HDFS_NAME_BYTES];
@@ -54,6 +63,11 @@ void hdfs_parts_list(struct hdfs_write *x);
 void hdfs_parts_join(struct hdfs_write *x);
 void hdfs_parts_abort(struct hdfs_write *x);
 void hdfs_parts_list_uploads(struct hdfs_write *x);
+
+void hdfs_temporary_name(struct hdfs_write *x);
+void hdfs_temporary_sweep(struct hdfs_write *x);
+/* Deletes x->litter, and then ends the write with this result. It is the job's before_end. */
+void hdfs_temporary_delete(struct web_job *web, int result);
 
 void hdfs_stat_previous(struct hdfs_write *x);
 /* Gives the file the previous one's xattrs. For a change in place, removes those that do not stay. */

@@ -186,6 +186,10 @@ void web_job_url(struct web_job *j, const char *plain, const char *encoded)
 void web_job_end(struct web_job *j, int result)
 {
     struct ufs_op *op = j->op;
+    void (*before_end)(struct web_job *, int) = j->before_end;
+    j->before_end = NULL;
+    if (before_end)
+        return before_end(j, result);
     buf_fini(&j->url);
     buf_fini(&j->response);
     j->kind->release(j);

@@ -51,6 +51,8 @@ struct web_job {
     const char *key; /* the key under which the job's requests are counted */
     int (*piece)(struct web_job *j, const void *p, size_t n);
     void (*again)(struct web_job *j); /* runs in place of a plain retry; may be NULL */
+    /* If set, web_job_end() clears it and calls it instead of ending the job. It must call web_job_end() again. */
+    void (*before_end)(struct web_job *j, int result);
     struct ufs_http_request http;
     struct buf url, response; /* a zero follows each */
     unsigned attempts, redirects;

@@ -85,6 +85,38 @@ check_all() {
     check_renames
 }
 
+@test "a sweep finds the temporary files of killed writers among other names, and leaves those of other writes" {
+    at "127.0.0.1:$ONE"
+    names() { rest GET "$1?op=LISTSTATUS" | jq -r '.FileStatuses.FileStatus[].pathSuffix'; }
+    killed_put() { # TAG KEY
+        port=$(free_port)
+        start "proxy$port" "$CV_ROOT/tests/s3/fault-proxy" --listen "$port" --to "$ONE" --path op=RENAME --reset --count 1000
+        start "put$port" "$CV_TOOLS/cv-ufs" "${params[@]}" --deadline 600 --tag="$1" "webhdfs://127.0.0.1:$port/test$BATS_TEST_NUMBER" put "$2" small
+        until_ok 60 grep -q hurt "proxy$port.log"
+        end_process "${started[put$port]}"
+    }
+    for server in "$ONE" "$HTTPFS"; do
+        for name in .a .b .c .d z; do store mkdir "$server/$name"; done
+        killed_put 8 "$server/f"
+        names "$server" >before
+        killed_put 7 "$server/f"
+        killed_put 7 "$server/f"
+        [ "$(names "$server" | grep -c curvine)" = 3 ]
+        for key in "$server/f" top missing/f; do uri=webhdfs://127.0.0.1:$server/test$BATS_TEST_NUMBER store --tag=7 sweep "$key"; done
+        names "$server" | diff before -
+    done
+}
+
+@test "a part that reaches the DataNode after its upload was aborted leaves nothing" {
+    at "127.0.0.1:$ONE"
+    id=$(store begin f)
+    port=$(free_port)
+    start proxy "$CV_ROOT/tests/s3/fault-proxy" --listen "$port" --to "$ONE" --path op=CREATE \
+        --then "$CV_TOOLS/cv-ufs ${params[*]} --upload=$id $uri abort f"
+    uri=${uri/:$ONE/:$port} refused UPLOAD_GONE --upload="$id" --share --offset=0 --length=$PART put f large
+    [[ $(rest GET '?op=LISTSTATUS') != *curvine* ]]
+}
+
 @test "what an fs attachment writes arrives in HDFS" {
     at "127.0.0.1:$ONE"
     cluster_start --capacity 1GiB

@@ -9,7 +9,7 @@
  *      cv-ufs [option...] URI put KEY FILE
  *      cv-ufs [option...] URI append KEY FILE     what FILE has beyond the size of --identity
  *      cv-ufs [option...] URI copy|rename KEY     from --base
- *      cv-ufs [option...] URI delete|mkdir|begin|parts|abort KEY
+ *      cv-ufs [option...] URI delete|mkdir|begin|parts|abort|sweep KEY
  *      cv-ufs [option...] URI uploads [PREFIX]
  *      cv-ufs [option...] URI probe
  *      cv-ufs [option...] URI attributes KEY      "MODE UID GID MTIME_NS TAG"
@@ -276,7 +276,7 @@ static int start_step(struct ufs_op *op)
         [UFS_WRITE_DELETE] = "delete",     [UFS_WRITE_MKDIR] = "mkdir", [UFS_WRITE_RENAME] = "rename",
         [UFS_WRITE_APPEND] = "append",     [UFS_WRITE_PROBE] = "probe", [UFS_WRITE_BEGIN] = "begin",
         [UFS_WRITE_LIST_PARTS] = "parts",  [UFS_WRITE_ABORT] = "abort", [UFS_WRITE_LIST_UPLOADS] = "uploads",
-        [UFS_WRITE_DESCRIBE] = "describe", [UFS_WRITE_TAGS] = "tags"};
+        [UFS_WRITE_DESCRIBE] = "describe", [UFS_WRITE_TAGS] = "tags",   [UFS_WRITE_SWEEP] = "sweep"};
     struct ufs_write w = {.key = key,
                           .expect = upload.expect,
                           .tag = upload.tag,
