@@ -2,6 +2,7 @@
 /* The committed records in memory, as one sorted array for each kind (meta_record.h). */
 #include "meta/meta_record.h"
 
+#include "base/array.h"
 #include "base/search.h"
 #include "meta/meta_core.h"
 
@@ -45,14 +46,8 @@ static void remove_at(struct record_set *s, uint32_t at)
 
 static int insert_at(struct record_set *s, uint32_t at, struct text key, const struct meta_record_row *row)
 {
-    if (s->count == s->capacity) {
-        uint32_t capacity = max(2 * s->capacity, FIRST_CAPACITY);
-        struct rec_record **records = realloc(s->records, capacity * sizeof(*records));
-        if (!records)
-            return -ENOMEM;
-        s->records = records;
-        s->capacity = capacity;
-    }
+    if (array_reserve(&s->records, &s->capacity, s->count + 1, FIRST_CAPACITY) < 0)
+        return -ENOMEM;
     struct rec_record *r = malloc(sizeof(*r) + key.n + row->content.n);
     if (!r)
         return -ENOMEM;

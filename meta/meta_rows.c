@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/cleanup.h"
 #include "base/hash.h"
@@ -307,15 +308,7 @@ struct meta_delta *delta_new(uint64_t from_applied)
 
 int delta_reserve(struct meta_delta *d)
 {
-    if (d->payload_count < d->payload_capacity)
-        return 0;
-    size_t capacity = d->payload_capacity ? d->payload_capacity * 2 : 1024;
-    struct meta_payload **payloads = realloc(d->payloads, capacity * sizeof(struct meta_payload *));
-    if (!payloads)
-        return -ENOMEM;
-    d->payloads = payloads;
-    d->payload_capacity = capacity;
-    return 0;
+    return array_reserve(&d->payloads, &d->payload_capacity, d->payload_count + 1, 1024);
 }
 
 void delta_put(struct meta_delta *d, struct row *r)

@@ -15,6 +15,7 @@
 
 #include <errno.h>
 
+#include "base/array.h"
 #include "base/search.h"
 
 /* Returns the position of the run of equal terms that contains index, which must be in the log. */
@@ -58,15 +59,7 @@ uint64_t raft_log_last_of_term(const struct raft_log *log, uint64_t term, uint64
 
 int raft_log_reserve(struct raft_log *log, uint32_t runs)
 {
-    if (log->run_capacity - log->run_count >= runs)
-        return 0;
-    uint32_t capacity = max(2 * log->run_capacity, log->run_count + runs);
-    struct raft_run *p = realloc(log->runs, capacity * sizeof(*p));
-    if (!p)
-        return -ENOMEM;
-    log->runs = p;
-    log->run_capacity = capacity;
-    return 0;
+    return array_reserve(&log->runs, &log->run_capacity, (size_t)log->run_count + runs, 1);
 }
 
 void raft_log_append(struct raft_log *log, uint64_t term)

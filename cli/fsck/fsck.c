@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdarg.h>
 
+#include "base/array.h"
 #include "base/bound.h"
 #include "cli/progress/interrupt.h"
 #include "cli/rpc/connect.h"
@@ -29,13 +30,8 @@ static void finding_fini(struct fsck_finding *f)
 
 int fsck_findings_add(struct fsck_findings *to, struct fsck_finding f)
 {
-    if (to->count == to->capacity) {
-        struct fsck_finding *list = reallocarray(to->list, 2 * to->capacity + 16, sizeof(*list));
-        if (!list)
-            return -ENOMEM;
-        to->list = list;
-        to->capacity = 2 * to->capacity + 16;
-    }
+    if (array_reserve(&to->list, &to->capacity, to->count + 1, 16) < 0)
+        return -ENOMEM;
     char *name cleanup(freep) = malloc(f.row.name.n + 1ul), *path cleanup(freep) = f.path ? strdup(f.path) : NULL;
     if (!name || (f.path && !path))
         return -ENOMEM;

@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "base/array.h"
 #include "cli/out/out_internal.h"
 #include "conf/json.h"
 
@@ -144,16 +145,9 @@ static struct cell *add_cell(struct out *o, enum cell_kind kind, const char *tex
     /* Print a full batch only when the next cell arrives. Until then, its last cell may still get a colour. */
     if (o->flows && o->n == FLOW_ROWS * o->n_columns)
         print_rows(o);
-    if (o->n == o->capacity) {
-        uint32_t capacity = max(o->capacity * 2, 64u);
-        struct cell *cells = realloc(o->cells, capacity * sizeof(*cells));
-        if (cells) {
-            o->cells = cells;
-            o->capacity = capacity;
-        }
-    }
+    int r = array_reserve(&o->cells, &o->capacity, o->n + 1, 64);
     size_t at = o->texts.n;
-    if (o->n == o->capacity || at > UINT32_MAX || (text && buf_append(&o->texts, text, strlen(text) + 1) < 0)) {
+    if (r < 0 || at > UINT32_MAX || (text && buf_append(&o->texts, text, strlen(text) + 1) < 0)) {
         o->broken = true;
         return NULL;
     }

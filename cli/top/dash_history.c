@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <zstd.h>
 
+#include "base/array.h"
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/cleanup.h"
@@ -30,13 +31,8 @@ void dash_history_fini(struct dash_history *h)
 
 static int append(struct dash_history *h, struct dash_entry e)
 {
-    if (h->count == h->capacity) {
-        struct dash_entry *more = reallocarray(h->entries, (size_t)h->capacity * 2 + 64, sizeof(e));
-        if (!more)
-            return -ENOMEM;
-        h->entries = more;
-        h->capacity = h->capacity * 2 + 64;
-    }
+    if (array_reserve(&h->entries, &h->capacity, h->count + 1, 64) < 0)
+        return -ENOMEM;
     h->entries[h->count++] = e;
     return 0;
 }

@@ -2,6 +2,7 @@
 /* Filters, sorts and lays out the rows of one view of cv top (dash_table.h). */
 #include "cli/top/dash_table.h"
 
+#include "base/array.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/hash.h"
@@ -101,13 +102,8 @@ static int compare_lines(const void *left, const void *right, void *table)
 
 static void add_line(struct dash_table *t, struct row row)
 {
-    if (t->count == t->capacity) {
-        struct dash_line *more = reallocarray(t->lines, (size_t)t->capacity * 2 + 64, sizeof(*more));
-        if (!more)
-            return;
-        t->lines = more;
-        t->capacity = t->capacity * 2 + 64;
-    }
+    if (array_reserve(&t->lines, &t->capacity, t->count + 1, 64) < 0)
+        return;
     struct dash_line *line = &t->lines[t->count++];
     *line =
         (struct dash_line){row, .name = row_text(row, F_name), .key = dash_row_key(row), .ops = row_number(row, F_ops)};

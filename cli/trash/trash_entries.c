@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "base/link_table.h"
 #include "cli/rpc/paths.h"
@@ -140,13 +141,8 @@ static int complete_path(struct finder *f, struct trash_entry *e)
 
 static int add_entry(struct finder *f, struct trash_entries *l, const struct rec_trash_entry *e)
 {
-    if (l->count == l->capacity) {
-        struct trash_entry *more = reallocarray(l->all, 2 * l->capacity + 1, sizeof(*more));
-        if (!more)
-            return -ENOMEM;
-        l->all = more;
-        l->capacity = 2 * l->capacity + 1;
-    }
+    if (array_reserve(&l->all, &l->capacity, l->count + 1, 1) < 0)
+        return -ENOMEM;
     char *name = strndup(e->name.p, e->name.n);
     if (!name)
         return -ENOMEM;

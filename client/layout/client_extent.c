@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/search.h"
@@ -25,19 +26,6 @@ struct client_extent *client_extent_from(const struct client_inode *in, uint32_t
 {
     uint32_t i = extent_place(in, block);
     return i < in->layout.extent_count ? &in->layout.extents[i] : NULL;
-}
-
-static int extent_reserve(struct client_inode *in)
-{
-    if (in->layout.extent_count < in->layout.extent_capacity)
-        return 0;
-    uint32_t capacity = in->layout.extent_capacity ? in->layout.extent_capacity * 2 : 4;
-    struct client_extent *e = reallocarray(in->layout.extents, capacity, sizeof(*e));
-    if (!e)
-        return -ENOMEM;
-    in->layout.extents = e;
-    in->layout.extent_capacity = capacity;
-    return 0;
 }
 
 bool client_extent_has(const struct client_extent *e, uint64_t worker)
@@ -105,7 +93,7 @@ int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool 
     if (there && in->layout.extents[i].epoch > r->epoch) /* the response is older than our extent */
         return 0;
     if (!there) {
-        int err = extent_reserve(in);
+        int err = array_reserve(&in->layout.extents, &in->layout.extent_capacity, in->layout.extent_count + 1, 4);
         if (err < 0)
             return err;
         memmove(&in->layout.extents[i + 1], &in->layout.extents[i],

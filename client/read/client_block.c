@@ -20,6 +20,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 
+#include "base/array.h"
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -178,15 +179,10 @@ struct client_block *client_block_get(struct client_inode *in, uint32_t index)
     if (!b)
         return NULL;
     if (in->block_count == in->block_capacity) {
-        uint32_t capacity = in->block_capacity ? in->block_capacity * 2 : 4;
         pthread_rwlock_wrlock(&in->lock);
-        struct client_block **blocks = reallocarray(in->blocks, capacity, sizeof(*blocks));
-        if (blocks) {
-            in->blocks = blocks;
-            in->block_capacity = capacity;
-        }
+        int r = array_reserve(&in->blocks, &in->block_capacity, in->block_count + 1, 4);
         pthread_rwlock_unlock(&in->lock);
-        if (!blocks) {
+        if (r < 0) {
             free(b);
             return NULL;
         }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/search.h"
@@ -53,14 +54,8 @@ static void log_clear(struct cvfs_dir *d)
 
 static int mark(struct cvfs_dir *d, uint64_t cookie)
 {
-    if (d->mark_count == d->mark_capacity) {
-        uint32_t capacity = max(d->mark_capacity * 2, 64u);
-        struct cvfs_dir_mark *marks = realloc(d->marks, capacity * sizeof(*marks));
-        if (!marks)
-            return -ENOMEM;
-        d->marks = marks;
-        d->mark_capacity = capacity;
-    }
+    if (array_reserve(&d->marks, &d->mark_capacity, d->mark_count + 1, 64) < 0)
+        return -ENOMEM;
     d->marks[d->mark_count++] = (struct cvfs_dir_mark){cookie, d->log.n};
     d->since_mark = 0;
     return 0;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/cleanup.h"
 #include "base/error.h"
@@ -14,23 +15,9 @@
 DEFINE_CLEANUP(rocksdb_iterator_t *, rocksdb_iter_destroy)
 DEFINE_CLEANUP(rocksdb_pinnableslice_t *, rocksdb_pinnableslice_destroy)
 
-/* Append to a growing array of 8- or 16-byte elements. */
-static int grow(void **array, uint32_t *capacity, uint32_t count, size_t element)
-{
-    if (count < *capacity)
-        return 0;
-    uint32_t more = *capacity ? *capacity * 2 : 16;
-    void *p = realloc(*array, more * element);
-    if (!p)
-        return -ENOMEM;
-    *array = p;
-    *capacity = more;
-    return 0;
-}
-
 int journal_state_add_run(struct journal_state *s, uint64_t first, uint64_t term)
 {
-    int r = grow((void **)&s->runs, &s->run_capacity, s->run_count, sizeof(s->runs[0]));
+    int r = array_reserve(&s->runs, &s->run_capacity, s->run_count + 1, 16);
     if (r == 0)
         s->runs[s->run_count++] = (struct raft_run){first, term};
     return r;
@@ -38,7 +25,7 @@ int journal_state_add_run(struct journal_state *s, uint64_t first, uint64_t term
 
 int journal_state_add_conf(struct journal_state *s, uint64_t index)
 {
-    int r = grow((void **)&s->confs, &s->conf_capacity, s->conf_count, sizeof(s->confs[0]));
+    int r = array_reserve(&s->confs, &s->conf_capacity, s->conf_count + 1, 16);
     if (r == 0)
         s->confs[s->conf_count++] = index;
     return r;

@@ -6,6 +6,7 @@
  */
 #include <dirent.h>
 
+#include "base/array.h"
 #include "base/bound.h"
 #include "base/log.h"
 #include "meta/lease/meta_catalog.h"
@@ -54,14 +55,8 @@ void open_reset(struct meta *m, uint64_t number)
 static int reserve_rows(struct open_batch *o, uint32_t rows)
 {
     while (o->row_count + rows > o->chunk_count * ROW_CHUNK) {
-        if (o->chunk_count == o->chunk_capacity) {
-            uint32_t capacity = o->chunk_capacity ? o->chunk_capacity * 2 : 8;
-            struct row **chunks = realloc(o->chunks, capacity * sizeof(*chunks));
-            if (!chunks)
-                return -ENOMEM;
-            o->chunks = chunks;
-            o->chunk_capacity = capacity;
-        }
+        if (array_reserve(&o->chunks, &o->chunk_capacity, o->chunk_count + 1, 8) < 0)
+            return -ENOMEM;
         o->chunks[o->chunk_count] = malloc(ROW_CHUNK * sizeof(struct row));
         if (!o->chunks[o->chunk_count])
             return -ENOMEM;

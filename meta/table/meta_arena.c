@@ -5,6 +5,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
+
 /* Returns the size class of an object: one class per unit up to 32 units, then eight per doubling. */
 static unsigned class_of(uint32_t units, uint32_t *rounded)
 {
@@ -69,14 +71,8 @@ static uint32_t slab_find(struct arena *a, uint32_t slab_limit)
     }
     if (a->slab_count >= slab_limit || a->slab_count >= ARENA_SLABS_MAX)
         return 0;
-    if (a->slab_count == a->slab_capacity) {
-        uint32_t capacity = a->slab_capacity ? a->slab_capacity * 2 : 16;
-        struct arena_slab *slabs = realloc(a->slabs, capacity * sizeof(*slabs));
-        if (!slabs)
-            return 0;
-        a->slabs = slabs;
-        a->slab_capacity = capacity;
-    }
+    if (array_reserve(&a->slabs, &a->slab_capacity, a->slab_count + 1, 16) < 0)
+        return 0;
     uint8_t *memory = pages_take(&a->pages, ARENA_SLAB_BYTES);
     if (!memory)
         return 0;

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/cleanup.h"
 #include "base/search.h"
 #include "attachment/attachment_staleness.h"
@@ -44,14 +45,8 @@ static struct registry_row *add(struct registry *k, uint64_t id)
     uint32_t at = seek(k, id);
     if (at < k->count && k->rows[at]->id == id)
         return k->rows[at];
-    if (k->count == k->capacity) {
-        uint32_t capacity = k->capacity ? k->capacity * 2 : 16;
-        struct registry_row **rows = realloc(k->rows, capacity * sizeof(*rows));
-        if (!rows)
-            return NULL;
-        k->rows = rows;
-        k->capacity = capacity;
-    }
+    if (array_reserve(&k->rows, &k->capacity, k->count + 1, 16) < 0)
+        return NULL;
     struct registry_row *r = calloc(1, sizeof(*r));
     if (!r)
         return NULL;

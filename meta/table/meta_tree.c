@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "meta/format/meta_format.h"
@@ -53,14 +54,8 @@ static uint32_t hash_of(const struct tree *t, uint32_t handle)
 static int index_add_segment(struct tree_index *x)
 {
     uint32_t segment = x->buckets / SEGMENT;
-    if (segment == x->segment_capacity) {
-        uint32_t capacity = x->segment_capacity ? x->segment_capacity * 2 : 8;
-        uint32_t **segments = realloc(x->segments, capacity * sizeof(*segments));
-        if (!segments)
-            return -ENOMEM;
-        x->segments = segments;
-        x->segment_capacity = capacity;
-    }
+    if (array_reserve(&x->segments, &x->segment_capacity, segment + 1, 8) < 0)
+        return -ENOMEM;
     x->segments[segment] = pages_take(&x->pages, SEGMENT * sizeof(uint32_t));
     if (!x->segments[segment])
         return -ENOMEM;

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/array.h"
 #include "base/cleanup.h"
 
 void buf_fini(struct buf *b)
@@ -20,16 +21,7 @@ int buf_reserve(struct buf *b, size_t extra)
     size_t need;
     if (__builtin_add_overflow(b->n, extra, &need))
         return -ENOMEM;
-    if (need <= b->capacity)
-        return 0;
-    size_t capacity = max(b->capacity * 2, (size_t)256);
-    capacity = max(capacity, need);
-    uint8_t *p = realloc(b->p, capacity);
-    if (!p)
-        return -ENOMEM;
-    b->p = p;
-    b->capacity = capacity;
-    return 0;
+    return array_reserve(&b->p, &b->capacity, need, 256);
 }
 
 int buf_append(struct buf *b, const void *p, size_t n)

@@ -9,6 +9,8 @@
 #include <pthread.h>
 #include <stdio.h>
 
+#include "base/array.h"
+
 #define SETS_MAX   32
 #define CACHE_LINE 64
 
@@ -147,14 +149,8 @@ void gauge_family_add(struct gauge_family *f, const char *label, int64_t value)
 {
     if (f->n == GAUGE_FAMILY_MAX)
         return;
-    if (f->n == f->capacity) {
-        uint32_t capacity = max(f->capacity * 2, 16u);
-        struct gauge_item *items = realloc(f->items, capacity * sizeof(*items));
-        if (!items)
-            return;
-        f->items = items;
-        f->capacity = capacity;
-    }
+    if (array_reserve(&f->items, &f->capacity, f->n + 1, 16) < 0)
+        return;
     struct gauge_item *item = &f->items[f->n++];
     snprintf(item->label, sizeof(item->label), "%s", label);
     item->value = value;

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/hash.h"
@@ -49,14 +50,8 @@ int manifest_add(struct manifest *m, struct text name, uint64_t size, struct man
         return -EINVAL;
     if (m->file_count && text_compare(text_of(m->files[m->file_count - 1].name), name) >= 0)
         return -EINVAL;
-    if (m->file_count == m->file_capacity) {
-        uint32_t capacity = m->file_capacity ? 2 * m->file_capacity : 64;
-        struct manifest_file *files = realloc(m->files, capacity * sizeof(*files));
-        if (!files)
-            return -ENOMEM;
-        m->files = files;
-        m->file_capacity = capacity;
-    }
+    if (array_reserve(&m->files, &m->file_capacity, m->file_count + 1, 64) < 0)
+        return -ENOMEM;
     struct manifest_file *f = &m->files[m->file_count];
     *f = (struct manifest_file){.size = size};
     memcpy(f->name, name.p, name.n);

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "base/file.h"
 #include "base/hash.h"
@@ -90,16 +91,9 @@ static int list_names(const char *dir, struct names *n)
     for (struct dirent *e; r == 0 && (e = readdir(d)); errno = 0) {
         if (e->d_name[0] == '.' && (!e->d_name[1] || !strcmp(e->d_name, "..")))
             continue;
-        if (n->count == n->capacity) {
-            uint32_t capacity = n->capacity ? 2 * n->capacity : 64;
-            char **list = realloc(n->list, capacity * sizeof(*list));
-            if (!list) {
-                r = -ENOMEM;
-                break;
-            }
-            n->list = list;
-            n->capacity = capacity;
-        }
+        r = array_reserve(&n->list, &n->capacity, n->count + 1, 64);
+        if (r < 0)
+            break;
         n->list[n->count] = strdup(e->d_name);
         if (!n->list[n->count])
             r = -ENOMEM;

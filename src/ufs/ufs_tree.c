@@ -4,6 +4,7 @@
 
 #include <errno.h>
 
+#include "base/array.h"
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -36,14 +37,8 @@ int ufs_level_add(struct ufs_level *l, struct text name, const struct ufs_entry 
         ufs_progress(l->read);
     if (ufs_is_hidden(name))
         return 0;
-    if (l->count == l->capacity) {
-        size_t capacity = l->capacity ? l->capacity * 2 : 64;
-        struct ufs_entry *entries = reallocarray(l->entries, capacity, sizeof(*entries));
-        if (!entries)
-            return -ENOMEM;
-        l->entries = entries;
-        l->capacity = capacity;
-    }
+    if (array_reserve(&l->entries, &l->capacity, l->count + 1, 64) < 0)
+        return -ENOMEM;
     char *key = calloc(1, strlen(l->directory) + name.n + sizeof("/") + entry->target.n + 1 + entry->xattrs.n);
     if (!key)
         return -ENOMEM;

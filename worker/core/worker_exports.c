@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "base/array.h"
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -92,26 +93,12 @@ static uint32_t holder_place(const struct worker_exports *x, uint64_t session)
     return search_first(i, x->holder_count, x->holders[i].session >= session);
 }
 
-/* Grow an array of items of this size, if need be, so that one more fits. */
-static int grow(void *array, uint32_t count, uint32_t *capacity, size_t size)
-{
-    if (count < *capacity)
-        return 0;
-    uint32_t more = *capacity ? *capacity * 2 : 64;
-    void **at = array, *p = reallocarray(*at, more, size);
-    if (!p)
-        return -ENOMEM;
-    *at = p;
-    *capacity = more;
-    return 0;
-}
-
 /* Find the session's entry in `holders`, or add one. */
 static int holder_of(struct worker_exports *x, uint64_t session, struct holder **ret)
 {
     uint32_t i = holder_place(x, session);
     if (i == x->holder_count || x->holders[i].session != session) {
-        int r = grow(&x->holders, x->holder_count, &x->holder_capacity, sizeof(*x->holders));
+        int r = array_reserve(&x->holders, &x->holder_capacity, x->holder_count + 1, 64);
         if (r < 0)
             return r;
         memmove(&x->holders[i + 1], &x->holders[i], (x->holder_count - i) * sizeof(*x->holders));
@@ -138,7 +125,7 @@ static int insert(struct worker_exports *x, struct held h)
     }
     if (x->count >= bound(worker_exports))
         return -CV_NO_SPACE;
-    r = grow(&x->held, x->count, &x->capacity, sizeof(*x->held));
+    r = array_reserve(&x->held, &x->capacity, x->count + 1, 64);
     if (r < 0)
         return r;
     memmove(&x->held[i + 1], &x->held[i], (x->count - i) * sizeof(h));

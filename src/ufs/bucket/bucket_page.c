@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "ufs/bucket/bucket_meta.h"
 
@@ -30,14 +31,8 @@ int bucket_page_add(struct bucket_page *p, const char *key, const struct ufs_ent
 {
     if (p->count == ENTRIES_MAX)
         return -CV_BAD_MESSAGE;
-    if (p->count == p->capacity) {
-        const size_t capacity = p->capacity ? p->capacity * 4 : 16;
-        struct bucket_page_entry *entries = reallocarray(p->entries, capacity, sizeof(*entries));
-        if (!entries)
-            return -ENOMEM;
-        p->entries = entries;
-        p->capacity = capacity;
-    }
+    if (array_reserve(&p->entries, &p->capacity, p->count + 1, 16) < 0)
+        return -ENOMEM;
     char *copy = strdup(key);
     if (!copy)
         return -ENOMEM;

@@ -19,6 +19,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "worker/block/space/block_drop.h"
 #include "worker/block/state/block_commit.h"
@@ -48,14 +49,8 @@ static int find_unsaved(struct block_file *f, struct savings *list)
         struct block *b = list_entry(e, struct block, of_file);
         if (!b->unsaved)
             continue;
-        if (list->count == list->capacity) {
-            size_t capacity = list->capacity ? list->capacity * 2 : 16;
-            struct saving *more = reallocarray(list->items, capacity, sizeof(*more));
-            if (!more)
-                return -ENOMEM;
-            list->items = more;
-            list->capacity = capacity;
-        }
+        if (array_reserve(&list->items, &list->capacity, list->count + 1, 16) < 0)
+            return -ENOMEM;
         list->items[list->count++].block = b;
         b->refs++;
     }
