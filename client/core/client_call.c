@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/backoff.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -132,7 +133,7 @@ void client_call_finish(struct client_call *call, int result)
 
 static void pause_call(struct client_call *call)
 {
-    uint32_t pause_ms = min(BUSY_MIN_MS << min((uint32_t)call->retries, 8u), BUSY_MAX_MS);
+    uint32_t pause_ms = (uint32_t)backoff_pause(BUSY_MIN_MS, call->retries, BUSY_MAX_MS);
     call->retries++;
     rpc_leader_call_pause(&call->lead, &call->cv->pausing, pause_ms);
 }

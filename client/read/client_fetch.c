@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/read/client_read.h"
@@ -172,7 +173,7 @@ static void next_owner(struct client_fetch *f, int error)
     f->owner_count = client_block_owners(f->inode, f->block.index, f->owners); /* the owners may have changed */
     f->owner_unreachable = false;
     f->block.unsettled = e && e->unsettled;
-    uint64_t pause_ms = min((uint64_t)PAUSE_MIN_MS << min(f->rounds++, 6u), (uint64_t)PAUSE_MAX_MS);
+    uint64_t pause_ms = backoff_pause(PAUSE_MIN_MS, f->rounds++, PAUSE_MAX_MS);
     loop_timer_start(f->cv->loop, &f->timer, min(clock_ns() + pause_ms * NS_PER_MS, f->deadline_ns));
 }
 

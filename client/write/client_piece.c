@@ -34,6 +34,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -308,7 +309,7 @@ static uint32_t data_bytes(const struct client_piece *p)
 
 static void pause_piece(struct client_piece *p)
 {
-    uint64_t pause_ms = min((uint64_t)PAUSE_MIN_MS << min(p->rounds++, 6u), (uint64_t)PAUSE_MAX_MS);
+    uint64_t pause_ms = backoff_pause(PAUSE_MIN_MS, p->rounds++, PAUSE_MAX_MS);
     p->state = PIECE_PAUSED;
     loop_timer_start(p->in->cv->loop, &p->timer, min(clock_ns() + pause_ms * NS_PER_MS, p->deadline_ns));
 }

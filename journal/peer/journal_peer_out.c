@@ -2,6 +2,7 @@
 /* Opens the journal's connections to the other journals, and reconnects with backoff. */
 #include <stdio.h>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -25,7 +26,7 @@ static void plan_dial(struct peer_out *o)
     struct journal_peers *p = o->peer->p;
     if (p->stopping || !o->peer->member)
         return;
-    uint64_t ms = min((uint64_t)RETRY_MIN_MS << min(o->failures, 10u), (uint64_t)RETRY_MAX_MS);
+    uint64_t ms = backoff_pause(RETRY_MIN_MS, o->failures, RETRY_MAX_MS);
     if (o->dial.refused)
         ms = REFUSED_RETRY_MS;
     ms = ms / 2 + random_u64() % (ms / 2 + 1); /* jitter */

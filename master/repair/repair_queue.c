@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/bound.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
@@ -89,8 +90,8 @@ static void file_held_up(struct file *f, uint32_t index, int error, const char *
 
 static uint64_t pause_ns(const struct file *f)
 {
-    return min(PAUSE_NS << min(f->tries, 10u),
-               f->error == -ETXTBSY || f->error == -ENOSPC || f->error == -CV_NO_SPACE ? OPEN_MAX_NS : FAILED_MAX_NS);
+    const bool is_open_or_full = f->error == -ETXTBSY || f->error == -ENOSPC || f->error == -CV_NO_SPACE;
+    return backoff_pause(PAUSE_NS, f->tries, is_open_or_full ? OPEN_MAX_NS : FAILED_MAX_NS);
 }
 
 bool repair_queue_add(struct repair_queue *q, uint64_t inode, uint64_t due_ns)

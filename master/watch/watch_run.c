@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "auth/auth_ring.h"
+#include "base/backoff.h"
 #include "base/log.h"
 #include "conf/program.h"
 #include "master/watch/watch_internal.h"
@@ -69,7 +70,7 @@ static int spawn(const struct watch_command *command, const char *socket, struct
 static void note_failure(struct watch_run *run, const struct watch_command *command)
 {
     log_error(0, "the %s failed, retrying: %s", command->noun, run->failure);
-    run->again_ns = max(run->again_ns, clock_ns() + min(NS_PER_S << min(run->failures, 16u), command->retry_max_ns));
+    run->again_ns = max(run->again_ns, clock_ns() + backoff_pause(NS_PER_S, run->failures, command->retry_max_ns));
     run->failures++;
 }
 

@@ -5,14 +5,15 @@
 
 #include <stdio.h>
 
+#include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
 
-#define REST_NS       (2 * NS_PER_S)
-#define DOUBLINGS_MAX 7u
+#define REST_NS     (2 * NS_PER_S)
+#define REST_MAX_NS (256 * NS_PER_S)
 
 static void offer(struct rdma_caller *c, const struct msg_rdma_offer *m)
 {
@@ -34,9 +35,9 @@ static void back_off(struct rdma_caller *c, const char *who, struct text reason)
     snprintf(c->reason, sizeof(c->reason), "%s: " TEXT_FMT, who, TEXT_ARG(reason));
     log_warn(0, "no RDMA with %s, using TCP: %s", rpc_conn_peer(c->conn), c->reason);
     offer(c, &(struct msg_rdma_offer){.failure = text_of(c->reason)});
-    if (now > c->rest_until_ns + (REST_NS << DOUBLINGS_MAX))
+    if (now > c->rest_until_ns + REST_MAX_NS)
         c->failures = 0;
-    c->rest_until_ns = now + (REST_NS << min(c->failures++, DOUBLINGS_MAX));
+    c->rest_until_ns = now + backoff_pause(REST_NS, c->failures++, REST_MAX_NS);
     release_path(c);
 }
 

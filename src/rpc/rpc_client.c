@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/cleanup.h"
@@ -757,7 +758,7 @@ void rpc_client_connect(struct rpc_client *c)
     uint64_t pause = 0;
     if (c->failures) {
         uint64_t pause_max = c->options.pause_max_ms ? c->options.pause_max_ms : BACKOFF_MAX_MS;
-        uint32_t ceiling = (uint32_t)min((uint64_t)BACKOFF_MIN_MS << min(c->failures, 10u), pause_max);
+        uint32_t ceiling = (uint32_t)backoff_pause(BACKOFF_MIN_MS, c->failures, pause_max);
         pause = (ceiling / 2 + prng_below(&c->jitter, ceiling / 2 + 1)) * NS_PER_MS;
     }
     c->state = CLIENT_PAUSING;

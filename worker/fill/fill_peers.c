@@ -2,6 +2,7 @@
 /* The worker's map of the other workers and its connections to them. Slow and failed peers are avoided for a while. */
 #include "worker/fill/fill_peers.h"
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/link_table.h"
@@ -13,10 +14,10 @@
 
 #define MAP_MS 2000
 /* A peer is avoided only if its call took this long to fail; a quicker failure costs little. */
-#define IN_VAIN_MS    900
-#define LEFT_OUT_MS   5000ull
-#define DOUBLINGS_MAX 6u
-#define ORDER_MAX     16
+#define IN_VAIN_MS      900
+#define LEFT_OUT_MS     5000ull
+#define LEFT_OUT_MAX_MS 320000ull
+#define ORDER_MAX       16
 
 /* A read from a peer counts as slow after this time, plus SLOW_COPY_BYTE_NS for each byte. */
 #define SLOW_COPY_MS      100
@@ -97,7 +98,7 @@ static void disconnect(struct fill_peer *peer)
 
 static void leave_out(struct fill_peer *peer, int error)
 {
-    uint64_t ms = LEFT_OUT_MS << min(peer->failures++, DOUBLINGS_MAX);
+    uint64_t ms = backoff_pause(LEFT_OUT_MS, peer->failures++, LEFT_OUT_MAX_MS);
     peer->left_out_until_ns = clock_ns() + ms * NS_PER_MS;
     log_warn(error, "worker %016llx at %s does not answer: it is not asked for cached data for %llu s",
              (unsigned long long)peer->link.key, peer->address, (unsigned long long)ms / 1000);

@@ -2,16 +2,17 @@
 /* Updates an inode's row as a step (one request to the store) starts, makes progress, succeeds or fails. Both planners
  * use it. */
 #include "attachment/attachment_key.h"
+#include "base/backoff.h"
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
 
 /* A step counts as advancing if it made progress within this time. A worker reports more often. */
-#define ADVANCES_MS     2500u
-#define ALONE_MS        30000u
-#define AWAITED_NS      (3000 * WRITEBACK_MS) /* a waiting program polls more often than this */
-#define RETRY_FIRST_NS  (1000 * WRITEBACK_MS)
-#define RETRY_DOUBLINGS 6u
+#define ADVANCES_MS    2500u
+#define ALONE_MS       30000u
+#define AWAITED_NS     (3000 * WRITEBACK_MS) /* a waiting program polls more often than this */
+#define RETRY_FIRST_NS (1000 * WRITEBACK_MS)
+#define RETRY_MAX_NS   (64000 * WRITEBACK_MS)
 
 void writeback_step_begin(struct writeback_item *t, enum writeback_step step, struct text key, bool same)
 {
@@ -115,7 +116,7 @@ void writeback_report_count(const struct writeback_item *t, struct meta_writebac
 
 uint64_t writeback_retry_ns(const struct run *u, uint32_t attempts)
 {
-    return u->now_ns + (RETRY_FIRST_NS << min(attempts - 1, RETRY_DOUBLINGS));
+    return u->now_ns + backoff_pause(RETRY_FIRST_NS, attempts - 1, RETRY_MAX_NS);
 }
 
 uint64_t writeback_report_error(struct writeback_item *t)

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/backoff.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -110,7 +111,7 @@ bool web_is_passing(const struct ufs_http_request *q)
 bool web_back_off(struct ufs_op *op, unsigned *attempts, uint32_t least_ms, struct loop_timer *timer)
 {
     ++*attempts;
-    uint64_t ceiling = min((uint64_t)BACKOFF_MS << min(*attempts, 16u), (uint64_t)BACKOFF_MAX_MS);
+    uint64_t ceiling = backoff_pause(BACKOFF_MS, *attempts, BACKOFF_MAX_MS);
     uint64_t at = clock_ns() + max(random_u64() % ceiling + 1, (uint64_t)least_ms) * NS_PER_MS;
     const bool is_awaited = op->watch && op->watch->is_awaited && op->watch->is_awaited(op->watch);
     if (is_awaited) /* a few attempts remain for when the caller stops waiting */
