@@ -19,7 +19,7 @@
 
 #define SKEW_NS (2 * NS_PER_S) /* the store has its own clock, and reports whole seconds */
 
-static void abort_next_upload(struct task *t);
+static void clean_up_next(struct task *t);
 
 /* Handles the response to a request of the clean-up. Only a temporary failure keeps the step open for a retry,
  * since a store that refuses will refuse again. */
@@ -28,7 +28,7 @@ static void on_response(struct ufs_op *op)
     struct task *t = task_op_ended(op);
     int r = op->result;
     if (r == 0)
-        return abort_next_upload(t);
+        return clean_up_next(t);
     if (r == -CV_UNREACHABLE || r == -CV_DEADLINE || r == -ECANCELED)
         return task_fail(t, r, op->message);
     if (t->upload.upload_id[0] || t->what.flags & WRITEBACK_AGAIN) /* warn only if an upload is likely to be open */
@@ -68,7 +68,7 @@ static void delete_temporary_files(struct task *t, struct ufs *u)
     ufs_write(u, &t->op, &(struct ufs_write){UFS_WRITE_SWEEP, text_of(t->key), .tag = t->what.tag}, on_response);
 }
 
-static void abort_next_upload(struct task *t)
+static void clean_up_next(struct task *t)
 {
     if (t->orphan_upload_id[0])
         task_with_store(t, abort_orphan_upload);
@@ -84,5 +84,5 @@ void task_sweep_and_end(struct task *t, enum writeback_outcome outcome)
 {
     t->outcome = (uint8_t)outcome;
     memcpy(t->orphan_upload_id, t->upload.upload_id, sizeof(t->orphan_upload_id));
-    abort_next_upload(t);
+    clean_up_next(t);
 }

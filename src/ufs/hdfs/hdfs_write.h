@@ -3,12 +3,12 @@
  * Writes to HDFS. A new file is written under a temporary name, gets its attributes, and is renamed into its place.
  * HDFS has no conditions, but a plain rename replaces nothing; before any other change we check the key.
  *
- *      hdfs_write.c   the stages of each kind of write; delete, mkdir, append
- *      hdfs_parts.c   uploads in parts
- *      hdfs_temporary.c   names and deletes temporary files
- *      hdfs_inherit.c what a new file takes from the previous one
- *      hdfs_reset.c   what a directory loses when a new one takes its name
- *      hdfs_place.c   content, attributes, the condition, the rename
+ *      hdfs_write.c      the stages of each kind of write; delete, mkdir, append
+ *      hdfs_parts.c      uploads in parts
+ *      hdfs_temporary.c  names and deletes temporary files
+ *      hdfs_inherit.c    what a new file takes from the previous one
+ *      hdfs_reset.c      what a directory loses when a new one takes its name
+ *      hdfs_place.c      content, attributes, the condition, the rename
  *
  * A stage makes some calls, and then ends with hdfs_next().
  */
