@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/host/mounts.h"
-#include "cli/top/dash.h"
+#include "cli/top/top_ui.h"
 #include "io/net.h"
 #include "report/reporter.h"
 
@@ -19,12 +19,12 @@
 #define HEADING_EVERY   20 /* lines between two headings on a terminal */
 
 // clang-format off
-static const struct dash_view stats_view = {
+static const struct top_view stats_view = {
     .kind = ROW_SELF,
     .columns = {{F_time, 0}, {F_ops, 1}, {F_mean, 4}, {F_p99, 8}, {F_read, 2}, {F_write, 3}, {F_network, 9}, {F_fetch, 5},
                 {F_meta, 6}, {F_round_trip, 7}, {F_errors, 11}, {F_queue, 13}, {F_cpu, 10}, {F_memory, 12}},
 };
-static const struct dash_view profile_view = {
+static const struct top_view profile_view = {
     .kind = ROW_OP, .sort = F_total,
     .columns = {{F_name, 0, "OPERATION"}, {F_count, 1}, {F_ops, 7}, {F_mean, 3}, {F_p50, 6}, {F_p99, 5}, {F_max, 8},
                 {F_total, 2}, {F_share, 4}},
@@ -48,14 +48,14 @@ struct watch {
     char samples[2][REPORT_BYTES_MAX];
     struct text before, now;
     struct rows rows;
-    struct dash_table table;
+    struct top_table table;
     struct canvas canvas;
 };
 
 static void watch_fini(struct watch *w)
 {
     rows_fini(&w->rows);
-    dash_table_fini(&w->table);
+    top_table_fini(&w->table);
     canvas_fini(&w->canvas);
 }
 
@@ -168,14 +168,14 @@ static int print_stats(struct watch *w)
 {
     struct row row = stats_row(w);
     if (for_scripts(w))
-        return dash_json_print(dash_json_row(w->table.columns, row, false), w->cli->form, stdout);
+        return top_json_print(top_json_row(w->table.columns, row, false), w->cli->form, stdout);
     bool heading = w->printed == 0 || (w->printed % HEADING_EVERY == 0 && isatty(STDOUT_FILENO));
-    int r = canvas_reset(&w->canvas, dash_table_lay_out(&w->table, &w->canvas, dash_print_width(w->cli)), 2);
+    int r = canvas_reset(&w->canvas, top_table_lay_out(&w->table, &w->canvas, top_print_width(w->cli)), 2);
     if (r < 0)
         return r;
     if (heading)
-        dash_table_draw_heading(&w->table, pen_at(&w->canvas, 0, 0));
-    dash_table_draw_row(&w->table, row, pen_at(&w->canvas, heading, 0));
+        top_table_draw_heading(&w->table, pen_at(&w->canvas, 0, 0));
+    top_table_draw_row(&w->table, row, pen_at(&w->canvas, heading, 0));
     canvas_print(&w->canvas, 1 + heading, w->cli->colour, stdout);
     return 0;
 }
@@ -200,7 +200,7 @@ static void fill_layer(struct watch *w, const char *layer)
         rows_number(&w->rows, F_total, t.spent_ns);
         rows_number(&w->rows, F_share, field_share(t.spent_ns, all_ns));
     }
-    dash_table_fill(&w->table, rows_bytes(&w->rows));
+    top_table_fill(&w->table, rows_bytes(&w->rows));
 }
 
 static int print_profile_json(struct watch *w)
@@ -209,10 +209,10 @@ static int print_profile_json(struct watch *w)
     for (size_t l = 0; l < array_size(layers); l++) {
         fill_layer(w, layers[l].name);
         for (uint32_t i = 0; i < w->table.count; i++)
-            json_array_append_new(ops, dash_json_row(w->table.columns, w->table.lines[i].row, true));
+            json_array_append_new(ops, top_json_row(w->table.columns, w->table.lines[i].row, true));
     }
     json_int_t span_ms = (json_int_t)(growth(w, F_span) / NS_PER_MS);
-    return dash_json_print(json_pack("{s:I,s:o}", "span_ms", span_ms, "ops", ops), w->cli->form, stdout);
+    return top_json_print(json_pack("{s:I,s:o}", "span_ms", span_ms, "ops", ops), w->cli->form, stdout);
 }
 
 static int print_profile(struct watch *w)
@@ -224,7 +224,7 @@ static int print_profile(struct watch *w)
         return print_profile_json(w);
     out_format_duration(w->total ? growth(w, F_span) / NS_PER_MS : w->interval_ms, span, sizeof(span));
     fputs(w->printed ? "\n" : "", stdout);
-    print_text(stdout, "%s  %s %s\n", dash_format(UNIT_CLOCK, clock_wall_ns() / NS_PER_MS).s,
+    print_text(stdout, "%s  %s %s\n", top_format(UNIT_CLOCK, clock_wall_ns() / NS_PER_MS).s,
                w->total ? "since it was mounted:" : "the last", span);
     /* Give all tables the same first column. */
     w->table.widest[0] = max(w->table.widest[0], (int)strlen("write_commit"));
@@ -234,7 +234,7 @@ static int print_profile(struct watch *w)
             continue;
         any = true;
         print_text(stdout, "%s\n", layers[l].title);
-        r = dash_table_print(&w->table, &w->canvas, dash_print_width(w->cli), w->cli->colour);
+        r = top_table_print(&w->table, &w->canvas, top_print_width(w->cli), w->cli->colour);
     }
     if (!any)
         puts("No request ended. What the kernel serves from its own caches does not show here.");
@@ -249,7 +249,7 @@ static int repeat(struct watch *w, int (*print)(struct watch *w))
     uint64_t due_ns = clock_ns();
     if (status != CLI_OK || w->total)
         return status != CLI_OK ? status : cli_printed(w->cli, print(w));
-    dash_run_on();
+    top_run_on();
     for (; r == 0 && (!w->count || w->printed < w->count); w->printed++) {
         due_ns += w->interval_ms * NS_PER_MS;
         if (due_ns < clock_ns()) /* the process was suspended */
@@ -264,19 +264,19 @@ static int repeat(struct watch *w, int (*print)(struct watch *w))
     return cli_printed(w->cli, r);
 }
 
-static int run(struct cli *cli, int argc, char **argv, const struct dash_view *view, uint32_t interval_ms,
+static int run(struct cli *cli, int argc, char **argv, const struct top_view *view, uint32_t interval_ms,
                int (*print)(struct watch *w))
 {
     struct watch w cleanup(watch_fini) = {.cli = cli, .interval_ms = interval_ms, .canvas.ascii = true};
     w.total = cli_flag(cli, "total");
-    int status = dash_read_pace(cli, INTERVAL_MAX_MS, &w.interval_ms, &w.count);
+    int status = top_read_pace(cli, INTERVAL_MAX_MS, &w.interval_ms, &w.count);
     if (status != CLI_OK)
         return status;
     if (argc != 1)
         return cli_usage(cli, "takes one mount point; cv mount lists them");
     if (w.total && w.count > 1)
         return cli_usage(cli, "--total prints once: leave out --count");
-    dash_table_init(&w.table, view);
+    top_table_init(&w.table, view);
     status = find_mount(&w, argv[0]);
     return status != CLI_OK ? status : repeat(&w, print);
 }

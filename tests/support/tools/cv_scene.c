@@ -11,9 +11,9 @@
 #include <stdio.h>
 
 #include "base/error.h"
-#include "cli/top/dash_format.h"
-#include "cli/top/dash_history.h"
-#include "cli/top/dash_live.h"
+#include "cli/top/top_format.h"
+#include "cli/top/top_history.h"
+#include "cli/top/top_live.h"
 
 static enum row_kind kind_of(const char *name)
 {
@@ -42,22 +42,22 @@ static void add_row(struct rows *w, enum row_kind kind, char *cells)
     }
 }
 
-static int add_frame(struct dash_history *h, char *viewer, struct text rows)
+static int add_frame(struct top_history *h, char *viewer, struct text rows)
 {
     struct rows frame cleanup(rows_fini) = {.cells_at = 0};
     add_row(&frame, ROW_VIEWER, viewer);
     const struct row row = row_first(rows_bytes(&frame), ROW_VIEWER);
     uint64_t at_ms = row_number(row, F_time), silence_ms = row_number(row, F_silence);
     if (silence_ms)
-        dash_rows_aged(rows, silence_ms, &frame);
+        top_rows_aged(rows, silence_ms, &frame);
     else
         rows_append(&frame, rows);
-    return dash_history_add(h, at_ms, rows_bytes(&frame));
+    return top_history_add(h, at_ms, rows_bytes(&frame));
 }
 
 int main(int argc, char **argv)
 {
-    struct dash_history history cleanup(dash_history_fini) = DASH_HISTORY_NONE;
+    struct top_history history cleanup(top_history_fini) = TOP_HISTORY_NONE;
     struct rows rows cleanup(rows_fini) = {.cells_at = 0};
     enum row_kind before = ROW_VIEWER;
     char line[CELL_TEXT_MAX];
@@ -76,7 +76,7 @@ int main(int argc, char **argv)
             add_row(&rows, kind, cells);
         before = kind;
     }
-    if (r < 0 || (r = dash_history_record(&history, argv[1])) < 0)
+    if (r < 0 || (r = top_history_record(&history, argv[1])) < 0)
         errx(1, "%s: %s", argv[1], cv_error_text(r));
     return close(r) < 0;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Filters, sorts and lays out the rows of one view of cv top (dash_table.h). */
-#include "cli/top/dash_table.h"
+/* Filters, sorts and lays out the rows of one view of cv top (top_table.h). */
+#include "cli/top/top_table.h"
 
 #include "base/array.h"
 #include "base/cleanup.h"
@@ -13,20 +13,20 @@
 #define SLOWER_NS   (100 * NS_PER_MS)
 #define COLD_SHARE  900
 
-void dash_table_init(struct dash_table *t, const struct dash_view *view)
+void top_table_init(struct top_table *t, const struct top_view *view)
 {
-    *t = (struct dash_table){.view = view, .sort = view->sort};
+    *t = (struct top_table){.view = view, .sort = view->sort};
     memcpy(t->columns, view->columns, sizeof(t->columns));
 }
 
-void dash_table_fini(struct dash_table *t)
+void top_table_fini(struct top_table *t)
 {
     free(take(t->lines));
 }
 
 /* ---- filtering and sorting --------------------------------------------------------------------------------------- */
 
-uint64_t dash_row_key(struct row row)
+uint64_t top_row_key(struct row row)
 {
     uint64_t key = 0;
     for (struct cell c; cell_next(&row.cells, &c);)
@@ -54,14 +54,14 @@ static bool has_word(struct row row, struct text word)
             return true;
         if (c.field != F_pid && c.field != F_inode && c.field != F_id)
             continue;
-        const struct words number = dash_format(field_descs[c.field].unit, c.number);
+        const struct words number = top_format(field_descs[c.field].unit, c.number);
         if (text_equal(text_of(number.s), word))
             return true;
     }
     return false;
 }
 
-bool dash_row_matches(struct row row, const char *pattern)
+bool top_row_matches(struct row row, const char *pattern)
 {
     for (const char *p = pattern; *p; p += *p == ' ') {
         bool unwanted = *p == '!';
@@ -78,15 +78,15 @@ static int higher_first(uint64_t a, uint64_t b)
     return (a < b) - (a > b);
 }
 
-static bool is_problem(const struct dash_line *line)
+static bool is_problem(const struct top_line *line)
 {
     return line->row.kind == ROW_EVENT && text_equal(row_text(line->row, F_kind), TEXT("health"));
 }
 
 static int compare_lines(const void *left, const void *right, void *table)
 {
-    const struct dash_line *a = left, *b = right;
-    const struct dash_table *t = table;
+    const struct top_line *a = left, *b = right;
+    const struct top_table *t = table;
     if (a->by.field != b->by.field)
         return a->by.field ? -1 : 1;
     int order = text_compare(a->by.text, b->by.text);
@@ -100,22 +100,22 @@ static int compare_lines(const void *left, const void *right, void *table)
     return order ? order : higher_first(a->key, b->key);
 }
 
-static void add_line(struct dash_table *t, struct row row)
+static void add_line(struct top_table *t, struct row row)
 {
     if (array_reserve(&t->lines, &t->capacity, t->count + 1, 64) < 0)
         return;
-    struct dash_line *line = &t->lines[t->count++];
+    struct top_line *line = &t->lines[t->count++];
     *line =
-        (struct dash_line){row, .name = row_text(row, F_name), .key = dash_row_key(row), .ops = row_number(row, F_ops)};
+        (struct top_line){row, .name = row_text(row, F_name), .key = top_row_key(row), .ops = row_number(row, F_ops)};
     (void)row_find(row, t->sort, &line->by);
 }
 
-void dash_table_fill(struct dash_table *t, struct text frame)
+void top_table_fill(struct top_table *t, struct text frame)
 {
     t->count = t->unfiltered = 0;
     for (struct row row; row_next(&frame, &row);) {
         t->unfiltered += row.kind == t->view->kind;
-        if (row.kind == t->view->kind && dash_row_matches(row, t->filter))
+        if (row.kind == t->view->kind && top_row_matches(row, t->filter))
             add_line(t, row);
     }
     if (t->count)
@@ -128,7 +128,7 @@ void dash_table_fill(struct dash_table *t, struct text frame)
             t->cursor = i;
 }
 
-void dash_table_select(struct dash_table *t, int64_t line)
+void top_table_select(struct top_table *t, int64_t line)
 {
     t->cursor = (uint32_t)max(min(line, (int64_t)t->count - 1), (int64_t)0);
     t->selected = t->count && line >= 0 ? t->lines[t->cursor].key : 0;
@@ -136,7 +136,7 @@ void dash_table_select(struct dash_table *t, int64_t line)
 
 /* ---- widths ----------------------------------------------------------------------------------------------------- */
 
-static void measure(struct dash_table *t, const struct canvas *c)
+static void measure(struct top_table *t, const struct canvas *c)
 {
     int widest[FIELDS_MAX] = {0};
     uint64_t highest[FIELDS_MAX] = {0};
@@ -151,20 +151,20 @@ static void measure(struct dash_table *t, const struct canvas *c)
     for (int i = 0; t->columns[i].field; i++) {
         enum field f = t->columns[i].field;
         enum unit unit = field_descs[f].unit;
-        int width = max(widest[f], max(unit_width(unit), (int)strlen(dash_format(unit, highest[f]).s)));
+        int width = max(widest[f], max(unit_width(unit), (int)strlen(top_format(unit, highest[f]).s)));
         if (unit == UNIT_MS && highest[f] >= 60 * 1000ull) /* a shorter time may need more characters */
             width = max(width, (int)strlen("59m59s"));
-        int heading = (int)strlen(dash_column_heading(&t->columns[i])) + (f == t->sort && !t->unmarked);
+        int heading = (int)strlen(top_column_heading(&t->columns[i])) + (f == t->sort && !t->unmarked);
         t->widest[i] = max(t->widest[i], max(width, heading));
     }
 }
 
-static int rank_of(const struct dash_table *t, int i)
+static int rank_of(const struct top_table *t, int i)
 {
     return t->sorted_by_user && t->columns[i].field == t->sort ? 0 : t->columns[i].rank;
 }
 
-static int least_width(const struct dash_table *t, int i, int width)
+static int least_width(const struct top_table *t, int i, int width)
 {
     enum field f = t->columns[i].field;
     int enough = f == F_code || (t->columns[i].rank == 0 && f != F_name) ? STORY_WIDTH : TEXT_WIDTH;
@@ -172,7 +172,7 @@ static int least_width(const struct dash_table *t, int i, int width)
 }
 
 /* Distributes the spare width round-robin among the columns that need more. Returns the remainder. */
-static int widen(struct dash_table *t, int left)
+static int widen(struct top_table *t, int left)
 {
     for (int before = 0; left > 0 && left != before;) {
         before = left;
@@ -185,13 +185,13 @@ static int widen(struct dash_table *t, int left)
     return left;
 }
 
-int dash_table_lay_out(struct dash_table *t, const struct canvas *c, int width)
+int top_table_lay_out(struct top_table *t, const struct canvas *c, int width)
 {
     int left = width, shown = 0;
     bool full = false;
     measure(t, c);
     memset(t->widths, 0, sizeof(t->widths));
-    for (int rank = 0; rank <= DASH_COLUMNS_MAX && !full; rank++)
+    for (int rank = 0; rank <= TOP_COLUMNS_MAX && !full; rank++)
         for (int i = 0; t->columns[i].field && !full; i++) {
             int need = least_width(t, i, width);
             if (rank_of(t, i) != rank || (full = rank && need + 1 > left))
@@ -207,7 +207,7 @@ int dash_table_lay_out(struct dash_table *t, const struct canvas *c, int width)
 
 /* ---- drawing ---------------------------------------------------------------------------------------------------- */
 
-unsigned dash_level_style(uint64_t level)
+unsigned top_level_style(uint64_t level)
 {
     static const unsigned styles[] = {STYLE_GREEN, STYLE_DIM, STYLE_YELLOW | STYLE_BOLD, STYLE_RED | STYLE_BOLD};
     return styles[min(level, (uint64_t)LEVEL_BAD)];
@@ -229,22 +229,22 @@ static unsigned number_style(enum field field, uint64_t n)
     return STYLE_PLAIN;
 }
 
-unsigned dash_cell_style(struct row row, enum field field)
+unsigned top_cell_style(struct row row, enum field field)
 {
     uint64_t level = row_number(row, F_level);
     struct cell cell;
     if (field == F_state || field == F_code)
-        return dash_level_style(level);
+        return top_level_style(level);
     if (level == LEVEL_STALE || text_equal(row_text(row, F_state), TEXT("LOST")) || !row_find(row, field, &cell))
         return STYLE_DIM;
     return cell.text.p ? STYLE_PLAIN : number_style(field, cell.number);
 }
 
-void dash_table_draw_heading(const struct dash_table *t, struct pen p)
+void top_table_draw_heading(const struct top_table *t, struct pen p)
 {
     p.x++;
     for (int i = 0; t->columns[i].field; i++) {
-        const char *heading = dash_column_heading(&t->columns[i]);
+        const char *heading = top_column_heading(&t->columns[i]);
         bool text = unit_is_text(field_descs[t->columns[i].field].unit), up = text != t->reversed;
         bool marked = t->columns[i].field == t->sort && !t->unmarked;
         unsigned style = STYLE_BOLD | (marked ? STYLE_CYAN : 0);
@@ -258,7 +258,7 @@ void dash_table_draw_heading(const struct dash_table *t, struct pen p)
     }
 }
 
-void dash_table_draw_row(const struct dash_table *t, struct row row, struct pen p)
+void top_table_draw_row(const struct top_table *t, struct row row, struct pen p)
 {
     p.x++;
     for (int i = 0; t->columns[i].field; i++) {
@@ -268,25 +268,25 @@ void dash_table_draw_row(const struct dash_table *t, struct row row, struct pen 
             continue;
         struct text text = row_text(row, f);
         if (unit_is_text(unit))
-            pen_fit(&p, dash_cell_style(row, f), text.n ? text : TEXT("-"), t->widths[i], unit == UNIT_PATH);
+            pen_fit(&p, top_cell_style(row, f), text.n ? text : TEXT("-"), t->widths[i], unit == UNIT_PATH);
         else
-            pen_printf(&p, dash_cell_style(row, f), "%*s", t->widths[i], dash_format_of(row, f).s);
+            pen_printf(&p, top_cell_style(row, f), "%*s", t->widths[i], top_format_of(row, f).s);
         p.x += t->gap;
     }
 }
 
-int dash_table_print(struct dash_table *t, struct canvas *c, int width, bool colour)
+int top_table_print(struct top_table *t, struct canvas *c, int width, bool colour)
 {
     t->unmarked = true;
-    width = dash_table_lay_out(t, c, width);
+    width = top_table_lay_out(t, c, width);
     for (uint32_t i = 0; i <= t->count; i++) {
         int r = canvas_reset(c, width, 1);
         if (r < 0)
             return r;
         if (i == 0)
-            dash_table_draw_heading(t, pen_at(c, 0, 0));
+            top_table_draw_heading(t, pen_at(c, 0, 0));
         else
-            dash_table_draw_row(t, t->lines[i - 1].row, pen_at(c, 0, 0));
+            top_table_draw_row(t, t->lines[i - 1].row, pen_at(c, 0, 0));
         canvas_print(c, 1, colour, stdout);
     }
     return 0;

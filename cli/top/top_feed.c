@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The thread that polls the leader for cv top (dash_feed.h). */
-#include "cli/top/dash_feed.h"
+/* The thread that polls the leader for cv top (top_feed.h). */
+#include "cli/top/top_feed.h"
 
 #include <errno.h>
 #include <pthread.h>
@@ -14,7 +14,7 @@
 #define LATE_MS     1900 /* after this time without a response, the leader is reported as silent */
 #define RESPONSE_MS 10000
 
-struct dash_feed {
+struct top_feed {
     struct loop *loop;
     struct rpc_leader *leader;
     struct loop_timer tick;
@@ -30,7 +30,7 @@ struct dash_feed {
     int error;
 };
 
-static void publish(struct dash_feed *f, int error, const struct rpc_frame *frame)
+static void publish(struct top_feed *f, int error, const struct rpc_frame *frame)
 {
     pthread_mutex_lock(&f->lock);
     f->error = error;
@@ -45,7 +45,7 @@ static void publish(struct dash_feed *f, int error, const struct rpc_frame *fram
 
 static void on_response(struct rpc_call *call, int result, const struct rpc_frame *frame)
 {
-    struct dash_feed *f = container_of(call, struct dash_feed, call);
+    struct top_feed *f = container_of(call, struct top_feed, call);
     if (f->stopping)
         return;
     publish(f, result, result == 0 ? frame : NULL);
@@ -56,7 +56,7 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
 
 static void on_tick(struct loop_timer *timer)
 {
-    struct dash_feed *f = container_of(timer, struct dash_feed, tick);
+    struct top_feed *f = container_of(timer, struct top_feed, tick);
     struct rpc_client *leader = rpc_leader_client(f->leader);
     const struct msg_top m = {.head = {.uid = geteuid(), .gid = getegid(), .pid = (uint32_t)getpid()}};
     loop_timer_start(f->loop, timer, clock_ns() + f->interval_ms * NS_PER_MS);
@@ -75,7 +75,7 @@ static void on_tick(struct loop_timer *timer)
  * found again and again. */
 static void on_found(struct rpc_client *c, void *user)
 {
-    struct dash_feed *f = user;
+    struct top_feed *f = user;
     loop_timer_start(f->loop, &f->tick, (f->requested_ms + f->interval_ms) * NS_PER_MS);
 }
 
@@ -86,14 +86,14 @@ static void on_lost(int error, void *user)
 
 static int start_here(void *arg)
 {
-    struct dash_feed *f = arg;
+    struct top_feed *f = arg;
     loop_timer_start(f->loop, &f->tick, clock_ns() + NS_PER_S);
     rpc_leader_find(f->leader);
     return 0;
 }
 
 /* Starts the polling thread with the terminal's signals blocked, since those belong to the main thread. */
-static int start_thread(struct dash_feed *f)
+static int start_thread(struct top_feed *f)
 {
     static const int theirs[] = {SIGINT, SIGTERM, SIGWINCH, SIGTSTP};
     sigset_t held, before;
@@ -107,9 +107,9 @@ static int start_thread(struct dash_feed *f)
     return r < 0 ? r : loop_call(f->loop, start_here, f);
 }
 
-int dash_feed_start(const struct option_list *masters, uint32_t interval_ms, struct dash_feed **ret)
+int top_feed_start(const struct option_list *masters, uint32_t interval_ms, struct top_feed **ret)
 {
-    struct dash_feed *f = calloc(1, sizeof(*f));
+    struct top_feed *f = calloc(1, sizeof(*f));
     if (!f)
         return -ENOMEM;
     const struct rpc_leader_options o = {.default_port = MASTER_PORT,
@@ -126,7 +126,7 @@ int dash_feed_start(const struct option_list *masters, uint32_t interval_ms, str
     r = r ? r : rpc_leader_new(f->loop, &o, masters->items, masters->n, &f->leader, NULL);
     r = r ? r : start_thread(f);
     if (r < 0)
-        dash_feed_stop(f);
+        top_feed_stop(f);
     else
         *ret = f;
     return r;
@@ -139,14 +139,14 @@ static void on_closed(void *loop)
 
 static int stop_here(void *arg)
 {
-    struct dash_feed *f = arg;
+    struct top_feed *f = arg;
     f->stopping = true;
     loop_timer_stop(f->loop, &f->tick);
     rpc_leader_close(f->leader, on_closed, f->loop);
     return 0;
 }
 
-void dash_feed_stop(struct dash_feed *f)
+void top_feed_stop(struct top_feed *f)
 {
     if (!f)
         return;
@@ -170,18 +170,18 @@ static int retime_here(void *arg)
     return 0;
 }
 
-void dash_feed_set_interval(struct dash_feed *f, uint32_t interval_ms)
+void top_feed_set_interval(struct top_feed *f, uint32_t interval_ms)
 {
     f->interval_ms = interval_ms;
     loop_call(f->loop, retime_here, f);
 }
 
-int dash_feed_fd(const struct dash_feed *f)
+int top_feed_fd(const struct top_feed *f)
 {
     return f->fd;
 }
 
-bool dash_feed_take(struct dash_feed *f, struct dash_news *news)
+bool top_feed_take(struct top_feed *f, struct top_news *news)
 {
     eventfd_t count;
     pthread_mutex_lock(&f->lock);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores the earlier frames of cv top in memory, and reads and writes recordings (dash_history.h). */
-#include "cli/top/dash_history.h"
+/* Stores the earlier frames of cv top in memory, and reads and writes recordings (top_history.h). */
+#include "cli/top/top_history.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,17 +19,17 @@
 #define HEAD_BYTES      12
 #define FRAME_BYTES_MAX (32u << 20)
 
-void dash_history_fini(struct dash_history *h)
+void top_history_fini(struct top_history *h)
 {
     for (uint32_t i = 0; i < h->count; i++)
         free(h->entries[i].p);
     free(h->entries);
     closep(&h->fd);
     ZSTD_freeCCtx(h->packer);
-    *h = DASH_HISTORY_NONE;
+    *h = TOP_HISTORY_NONE;
 }
 
-static int append(struct dash_history *h, struct dash_entry e)
+static int append(struct top_history *h, struct top_entry e)
 {
     if (array_reserve(&h->entries, &h->capacity, h->count + 1, 64) < 0)
         return -ENOMEM;
@@ -37,7 +37,7 @@ static int append(struct dash_history *h, struct dash_entry e)
     return 0;
 }
 
-static void forget(struct dash_history *h, uint32_t index)
+static void forget(struct top_history *h, uint32_t index)
 {
     h->bytes -= h->entries[index].bytes;
     free(h->entries[index].p);
@@ -46,9 +46,9 @@ static void forget(struct dash_history *h, uint32_t index)
 
 /* Chooses the frame to drop when the history exceeds its size limit: the one whose removal leaves the smallest gap in
  * time. So the history of a large cluster still covers ten minutes, at longer intervals. */
-static uint32_t frame_to_drop(const struct dash_history *h)
+static uint32_t frame_to_drop(const struct top_history *h)
 {
-    const struct dash_entry *e = h->entries;
+    const struct top_entry *e = h->entries;
     uint32_t best = 1;
     for (uint32_t i = 2; i + 1 < h->count; i++)
         if (e[i + 1].at_ms - e[i - 1].at_ms < e[best + 1].at_ms - e[best - 1].at_ms)
@@ -56,7 +56,7 @@ static uint32_t frame_to_drop(const struct dash_history *h)
     return best;
 }
 
-int dash_history_add(struct dash_history *h, uint64_t at_ms, struct text frame)
+int top_history_add(struct top_history *h, uint64_t at_ms, struct text frame)
 {
     size_t capacity = ZSTD_compressBound(frame.n);
     uint8_t *packed cleanup(freep) = malloc(capacity);
@@ -66,27 +66,27 @@ int dash_history_add(struct dash_history *h, uint64_t at_ms, struct text frame)
     ZSTD_CCtx_setParameter(h->packer, ZSTD_c_checksumFlag, 1);
     size_t n = ZSTD_compress2(h->packer, packed, capacity, frame.p, frame.n);
     uint8_t *p = ZSTD_isError(n) ? NULL : malloc(n);
-    if (!p || append(h, (struct dash_entry){.at_ms = at_ms, .bytes = (uint32_t)n, .p = memcpy(p, packed, n)}) < 0) {
+    if (!p || append(h, (struct top_entry){.at_ms = at_ms, .bytes = (uint32_t)n, .p = memcpy(p, packed, n)}) < 0) {
         free(p);
         return -ENOMEM;
     }
     h->bytes += n;
-    while (h->count > 1 && at_ms - h->entries[1].at_ms >= DASH_HISTORY_MS)
+    while (h->count > 1 && at_ms - h->entries[1].at_ms >= TOP_HISTORY_MS)
         forget(h, 0);
     while (h->count > 2 && h->bytes > bound(dash_history_bytes))
         forget(h, frame_to_drop(h));
     return 0;
 }
 
-uint32_t dash_history_find(const struct dash_history *h, uint64_t at_ms)
+uint32_t top_history_find(const struct top_history *h, uint64_t at_ms)
 {
     uint32_t later = search_first(i, h->count, h->entries[i].at_ms > at_ms);
     return later ? later - 1 : 0;
 }
 
-int dash_history_load(const struct dash_history *h, uint32_t index, struct buf *frame)
+int top_history_load(const struct top_history *h, uint32_t index, struct buf *frame)
 {
-    const struct dash_entry *e = &h->entries[index];
+    const struct top_entry *e = &h->entries[index];
     uint8_t *from_file cleanup(freep) = e->p ? NULL : malloc(e->bytes);
     const uint8_t *packed = e->p ? e->p : from_file;
     if (!packed)
@@ -108,11 +108,11 @@ int dash_history_load(const struct dash_history *h, uint32_t index, struct buf *
 
 /* ---- recordings ------------------------------------------------------------------------------------------------- */
 
-static int find_entries(struct dash_history *h, uint64_t size)
+static int find_entries(struct top_history *h, uint64_t size)
 {
     uint8_t head[HEAD_BYTES];
     for (uint64_t at = strlen(MAGIC); pread(h->fd, head, sizeof(head), (off_t)at) == sizeof(head);) {
-        const struct dash_entry e = {.at_ms = get_le64(head), .offset = at + HEAD_BYTES, .bytes = get_le32(head + 8)};
+        const struct top_entry e = {.at_ms = get_le64(head), .offset = at + HEAD_BYTES, .bytes = get_le32(head + 8)};
         at = e.offset + e.bytes;
         if (at > size || !e.bytes || e.bytes > FRAME_BYTES_MAX ||
             (h->count && e.at_ms <= h->entries[h->count - 1].at_ms))
@@ -123,7 +123,7 @@ static int find_entries(struct dash_history *h, uint64_t size)
     return h->count ? 0 : -ENODATA;
 }
 
-int dash_history_open(struct dash_history *h, const char *path)
+int top_history_open(struct top_history *h, const char *path)
 {
     char magic[sizeof(MAGIC)] = "";
     struct stat st;
@@ -146,9 +146,9 @@ static int write_all(int fd, const void *bytes, size_t n)
     return 0;
 }
 
-int dash_history_write(const struct dash_history *h, uint32_t index, int fd)
+int top_history_write(const struct top_history *h, uint32_t index, int fd)
 {
-    const struct dash_entry *e = &h->entries[index];
+    const struct top_entry *e = &h->entries[index];
     uint8_t head[HEAD_BYTES];
     put_le64(head, e->at_ms);
     put_le32(head + 8, e->bytes);
@@ -156,7 +156,7 @@ int dash_history_write(const struct dash_history *h, uint32_t index, int fd)
     return r < 0 ? r : write_all(fd, e->p, e->bytes);
 }
 
-int dash_history_record(const struct dash_history *h, const char *path)
+int top_history_record(const struct top_history *h, const char *path)
 {
     /* The recording is private, since it contains file names. */
     int fd cleanup(closep) = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -164,7 +164,7 @@ int dash_history_record(const struct dash_history *h, const char *path)
         return -errno;
     int r = write_all(fd, MAGIC, strlen(MAGIC));
     for (uint32_t i = 0; r == 0 && i < h->count; i++)
-        r = dash_history_write(h, i, fd);
+        r = top_history_write(h, i, fd);
     if (r < 0)
         unlink(path);
     return r < 0 ? r : take_fd(fd);

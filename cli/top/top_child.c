@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs another cv command in a child process for cv top, and collects its output (dash_child.h). */
-#include "cli/top/dash_child.h"
+/* Runs another cv command in a child process for cv top, and collects its output (top_child.h). */
+#include "cli/top/top_child.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/printable.h"
-#include "cli/top/dash_format.h"
+#include "cli/top/top_format.h"
 
 #define OUTPUT_BYTES (256u << 10) /* the most output of a child that is kept */
 #define TIDY_MS      1000         /* the wait for an interrupted child; commands end half a second after an interrupt */
@@ -40,10 +40,10 @@ static int add_cell(struct buf *words, struct row row, struct text field_name)
     enum field field = field_by_name(name.s);
     struct text text = row_text(row, field);
     /* Formatting with %s stops at a zero byte, so a cell's text cannot inject another argument. */
-    return text.n ? buf_printf(words, TEXT_FMT, TEXT_ARG(text)) : buf_printf(words, "%s", dash_format_of(row, field).s);
+    return text.n ? buf_printf(words, TEXT_FMT, TEXT_ARG(text)) : buf_printf(words, "%s", top_format_of(row, field).s);
 }
 
-int dash_command(const struct cli *cli, const char *pattern, struct row row, struct buf *words)
+int top_command(const struct cli *cli, const char *pattern, struct row row, struct buf *words)
 {
     words->n = 0;
     int r = buf_append(words, "cv", sizeof("cv"));
@@ -60,7 +60,7 @@ int dash_command(const struct cli *cli, const char *pattern, struct row row, str
     return r;
 }
 
-struct text dash_command_line(const struct buf *words, struct buf *line)
+struct text top_command_line(const struct buf *words, struct buf *line)
 {
     line->n = 0;
     for_each_word (word, words)
@@ -90,7 +90,7 @@ static int spawn(char **argv, int out, bool with_stderr, pid_t *ret)
     return r;
 }
 
-int dash_child_start(struct dash_child *c, bool with_stderr)
+int top_child_start(struct top_child *c, bool with_stderr)
 {
     char **argv cleanup(freep) = calloc(c->words.n + 1, sizeof(*argv));
     int ends[2], n = 0;
@@ -112,12 +112,12 @@ int dash_child_start(struct dash_child *c, bool with_stderr)
     return 0;
 }
 
-int dash_child_fd(const struct dash_child *c)
+int top_child_fd(const struct top_child *c)
 {
     return c->pid ? c->fd : -1;
 }
 
-bool dash_child_read(struct dash_child *c)
+bool top_child_read(struct top_child *c)
 {
     char piece[16384];
     int status = 0;
@@ -133,7 +133,7 @@ bool dash_child_read(struct dash_child *c)
     return true;
 }
 
-void dash_child_fini(struct dash_child *c)
+void top_child_fini(struct top_child *c)
 {
     if (c->pid) {
         kill(c->pid, SIGINT);
@@ -143,5 +143,5 @@ void dash_child_fini(struct dash_child *c)
     }
     buf_fini(&c->words);
     buf_fini(&c->output);
-    *c = (struct dash_child){.pid = 0};
+    *c = (struct top_child){.pid = 0};
 }

@@ -8,8 +8,8 @@ struct words {
     char s[32];
 };
 
-struct words dash_format(enum unit unit, uint64_t value);
-struct words dash_format_of(struct row row, enum field field); /* formats a number; "-" if it is absent */
+struct words top_format(enum unit unit, uint64_t value);
+struct words top_format_of(struct row row, enum field field); /* formats a number; "-" if it is absent */
 
 bool unit_is_text(enum unit unit);
 int unit_width(enum unit unit); /* the columns that numbers of this unit need; 0: variable */

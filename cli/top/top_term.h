@@ -6,7 +6,7 @@
 
 #include <poll.h>
 
-#include "cli/top/dash_canvas.h"
+#include "cli/top/top_canvas.h"
 
 /* Keys other than plain bytes. */
 enum term_key {

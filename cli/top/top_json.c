@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <time.h>
 
-#include "cli/top/dash.h"
+#include "cli/top/top_ui.h"
 
 #define MEMBERS_MAX 32
 
@@ -35,7 +35,7 @@ static json_t *json_of(struct row row, enum field field)
     if (c.text.p)
         return json_of_text(c.text);
     switch (field_descs[field].unit) {
-    case UNIT_ID: return json_string(dash_format(UNIT_ID, c.number).s);
+    case UNIT_ID: return json_string(top_format(UNIT_ID, c.number).s);
     case UNIT_CLOCK: return json_of_clock(c.number);
     case UNIT_PER_S:
     case UNIT_MONEY: return json_real((double)c.number / THOUSANDTHS);
@@ -44,12 +44,12 @@ static json_t *json_of(struct row row, enum field field)
     }
 }
 
-json_t *dash_json_row(const struct dash_column *columns, struct row row, bool other_cells)
+json_t *top_json_row(const struct top_column *columns, struct row row, bool other_cells)
 {
     json_t *object = json_object();
     bool done[FIELDS_MAX] = {false};
     struct text cells = row.cells;
-    for (const struct dash_column *c = columns; c->field; c++) {
+    for (const struct top_column *c = columns; c->field; c++) {
         json_object_set_new(object, field_json_name(c->field).s, json_of(row, c->field));
         done[c->field] = true;
     }
@@ -59,20 +59,20 @@ json_t *dash_json_row(const struct dash_column *columns, struct row row, bool ot
     return object;
 }
 
-json_t *dash_json(struct dash *d, bool all_views)
+json_t *top_json(struct top_ui *ui, bool all_views)
 {
-    static const struct dash_column of_viewer[] = {{F_time}, {F_name}, {F_state}, {F_silence}, {F_NONE}};
-    static const struct dash_column of_cluster[] = {{F_leader}, {F_read}, {F_write}, {F_fetch}, {F_evict},  {F_hit},
-                                                    {F_meta},   {F_p50},  {F_p99},   {F_cost},  {F_oldest}, {F_NONE}};
-    json_t *object = dash_json_row(of_viewer, row_first(dash_frame(d), ROW_VIEWER), false);
-    json_object_set_new(object, "cluster", dash_json_row(of_cluster, row_first(dash_frame(d), ROW_CLUSTER), true));
-    for (struct dash_table *t = d->tables; t < d->tables + VIEWS; t++) {
-        if (!all_views && t != d->table)
+    static const struct top_column of_viewer[] = {{F_time}, {F_name}, {F_state}, {F_silence}, {F_NONE}};
+    static const struct top_column of_cluster[] = {{F_leader}, {F_read}, {F_write}, {F_fetch}, {F_evict},  {F_hit},
+                                                   {F_meta},   {F_p50},  {F_p99},   {F_cost},  {F_oldest}, {F_NONE}};
+    json_t *object = top_json_row(of_viewer, row_first(top_frame(ui), ROW_VIEWER), false);
+    json_object_set_new(object, "cluster", top_json_row(of_cluster, row_first(top_frame(ui), ROW_CLUSTER), true));
+    for (struct top_table *t = ui->tables; t < ui->tables + VIEWS; t++) {
+        if (!all_views && t != ui->table)
             continue;
         json_t *rows = json_array();
-        dash_table_fill(t, dash_frame(d));
+        top_table_fill(t, top_frame(ui));
         for (uint32_t i = 0; i < t->count; i++)
-            json_array_append_new(rows, dash_json_row(t->columns, t->lines[i].row, !t->chosen));
+            json_array_append_new(rows, top_json_row(t->columns, t->lines[i].row, !t->chosen));
         json_object_set_new(object, t->view->name, rows);
     }
     return object;
@@ -91,7 +91,7 @@ static int print_yaml(json_t *object, FILE *to)
     return out_print(o, to, OUT_AS_YAML, false);
 }
 
-int dash_json_print(json_t *object, enum out_form form, FILE *to)
+int top_json_print(json_t *object, enum out_form form, FILE *to)
 {
     int r = object ? 0 : -ENOMEM;
     errno = EIO;

@@ -6,20 +6,20 @@
 
 #include <poll.h>
 
-#include "cli/top/dash_child.h"
-#include "cli/top/dash_feed.h"
+#include "cli/top/top_child.h"
+#include "cli/top/top_feed.h"
 
-#define DASH_LIVE_FDS 2
+#define TOP_LIVE_FDS 2
 
-struct dash_live {
+struct top_live {
     const struct cluster_options *cluster;
-    struct dash_feed *feed;
-    struct dash_news news;
+    struct top_feed *feed;
+    struct top_news news;
     struct rows frame;
     uint64_t frame_ms;  /* the time of the frame: since 1970, but monotonic */
     uint64_t origin_ms; /* frame_ms - clock_ms() */
 
-    struct dash_child check;
+    struct top_child check;
     uint64_t checked_ms, checked_states;
     bool checked;       /* the health has been checked at least once */
     bool recheck;       /* an action may have changed the health */
@@ -32,15 +32,15 @@ struct dash_live {
 };
 
 /* Starts to poll the cluster. l must be zeroed, and must be stopped even after an error. Errors: those of
- * dash_feed_start(). */
-int dash_live_start(struct dash_live *l, const struct cli *cli, const struct cluster_options *cluster,
-                    uint32_t interval_ms);
-void dash_live_stop(struct dash_live *l);
+ * top_feed_start(). */
+int top_live_start(struct top_live *l, const struct cli *cli, const struct cluster_options *cluster,
+                   uint32_t interval_ms);
+void top_live_stop(struct top_live *l);
 
-void dash_live_fds(const struct dash_live *l, struct pollfd fds[DASH_LIVE_FDS]);
+void top_live_fds(const struct top_live *l, struct pollfd fds[TOP_LIVE_FDS]);
 /* Handles the news of the feed and of the health check, after poll(). Returns true when there is a new frame. */
-bool dash_live_step(struct dash_live *l);
+bool top_live_step(struct top_live *l);
 
 /* Appends the leader's last rows in the form for when it is silent: their ages are increased by silence_ms, and their
  * load figures are left out. */
-void dash_rows_aged(struct text rows, uint64_t silence_ms, struct rows *w);
+void top_rows_aged(struct text rows, uint64_t silence_ms, struct rows *w);

@@ -12,10 +12,10 @@
 
 #include "base/text.h"
 
-#define DASH_HISTORY_MS (10 * 60 * 1000ull)
+#define TOP_HISTORY_MS (10 * 60 * 1000ull)
 
-struct dash_history {
-    struct dash_entry {
+struct top_history {
+    struct top_entry {
         uint64_t at_ms, offset;
         uint32_t bytes;
         uint8_t *p; /* the compressed frame; NULL: it is in the file, at `offset` */
@@ -25,22 +25,22 @@ struct dash_history {
     int fd;
     struct ZSTD_CCtx_s *packer;
 };
-#define DASH_HISTORY_NONE ((struct dash_history){.fd = -1})
+#define TOP_HISTORY_NONE ((struct top_history){.fd = -1})
 
-void dash_history_fini(struct dash_history *h);
+void top_history_fini(struct top_history *h);
 
 /* Stores a frame. at_ms must increase. Errors: -ENOMEM. */
-int dash_history_add(struct dash_history *h, uint64_t at_ms, struct text frame);
+int top_history_add(struct top_history *h, uint64_t at_ms, struct text frame);
 
 /* Opens a recording. Errors: -EILSEQ the file is not a recording; -CV_FORMAT_TOO_NEW; -ENODATA it has no frame;
  * errno. */
-int dash_history_open(struct dash_history *h, const char *path);
+int top_history_open(struct top_history *h, const char *path);
 
 /* Returns the last frame at or before at_ms, or the first if all are later. */
-uint32_t dash_history_find(const struct dash_history *h, uint64_t at_ms);
+uint32_t top_history_find(const struct top_history *h, uint64_t at_ms);
 /* Decompresses a frame into *frame, which is unchanged on an error. Errors: -CV_BAD_CHECKSUM; -ENOMEM. */
-int dash_history_load(const struct dash_history *h, uint32_t index, struct buf *frame);
+int top_history_load(const struct top_history *h, uint32_t index, struct buf *frame);
 
 /* Creates a recording that begins with the stored frames. Returns its descriptor. Errors: -EEXIST; errno. */
-int dash_history_record(const struct dash_history *h, const char *path);
-int dash_history_write(const struct dash_history *h, uint32_t index, int fd);
+int top_history_record(const struct top_history *h, const char *path);
+int top_history_write(const struct top_history *h, uint32_t index, int fd);

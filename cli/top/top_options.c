@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The options and terminal checks that cv top, cv stats and cv profile share (dash_options.h). */
-#include "cli/top/dash_options.h"
+/* The options and terminal checks that cv top, cv stats and cv profile share (top_options.h). */
+#include "cli/top/top_options.h"
 
 #include <errno.h>
 #include <langinfo.h>
@@ -10,7 +10,7 @@
 #define UNLIMITED_WIDTH 65536
 #define SECONDS_MAX     1e9
 
-int dash_parse_time(const char *text, uint64_t *ret_ms)
+int top_parse_time(const char *text, uint64_t *ret_ms)
 {
     char *end;
     double seconds = strtod(text, &end);
@@ -22,11 +22,11 @@ int dash_parse_time(const char *text, uint64_t *ret_ms)
     return 0;
 }
 
-int dash_read_pace(struct cli *cli, uint32_t max_ms, uint32_t *interval_ms, uint64_t *count)
+int top_read_pace(struct cli *cli, uint32_t max_ms, uint32_t *interval_ms, uint64_t *count)
 {
     for_each_flag (f, cli, "interval") {
         uint64_t ms;
-        if (dash_parse_time(f->value, &ms) < 0 || ms < DASH_INTERVAL_MIN_MS || ms > max_ms)
+        if (top_parse_time(f->value, &ms) < 0 || ms < TOP_INTERVAL_MIN_MS || ms > max_ms)
             return cli_usage(cli, "--interval %s: expected a time from 0.2s to %us", f->value, max_ms / 1000);
         *interval_ms = (uint32_t)ms;
     }
@@ -35,12 +35,12 @@ int dash_read_pace(struct cli *cli, uint32_t max_ms, uint32_t *interval_ms, uint
     return CLI_OK;
 }
 
-void dash_run_on(void)
+void top_run_on(void)
 {
     setitimer(ITIMER_REAL, &(struct itimerval){.it_value.tv_sec = 0}, NULL);
 }
 
-int dash_print_width(const struct cli *cli)
+int top_print_width(const struct cli *cli)
 {
     struct winsize size;
     bool known = ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col;
@@ -49,7 +49,7 @@ int dash_print_width(const struct cli *cli)
 
 /* Returns whether the terminal needs plain ASCII. The fonts of the console and of serial terminals lack the bars of
  * graphs. */
-bool dash_needs_ascii(void)
+bool top_needs_ascii(void)
 {
     const char *term = getenv("TERM");
     if (term && isatty(STDOUT_FILENO) && (!strcmp(term, "linux") || !strcmp(term, "dumb") || !strncmp(term, "vt", 2)))

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Formats the numbers of cv top for people, and names its fields for JSON (dash_format.h). */
-#include "cli/top/dash_format.h"
+/* Formats the numbers of cv top for people, and names its fields for JSON (top_format.h). */
+#include "cli/top/top_format.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -64,7 +64,7 @@ static struct words decimal(double value, int digits)
     return w;
 }
 
-struct words dash_format(enum unit unit, uint64_t value)
+struct words top_format(enum unit unit, uint64_t value)
 {
     static const char *const counts[] = {"", "k", "M", "G", "T", "P", "E", NULL};
     static const char *const bytes[] = {"B", "K", "M", "G", "T", "P", "E", NULL};
@@ -96,8 +96,8 @@ struct words dash_format(enum unit unit, uint64_t value)
     return w;
 }
 
-struct words dash_format_of(struct row row, enum field field)
+struct words top_format_of(struct row row, enum field field)
 {
     struct cell cell;
-    return row_find(row, field, &cell) ? dash_format(field_descs[field].unit, cell.number) : (struct words){"-"};
+    return row_find(row, field, &cell) ? top_format(field_descs[field].unit, cell.number) : (struct words){"-"};
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Drives the terminal of cv top through curses, and restores it on exit (dash_term.h). */
-#include "cli/top/dash_term.h"
+/* Drives the terminal of cv top through curses, and restores it on exit (top_term.h). */
+#include "cli/top/top_term.h"
 
 #define NCURSES_WIDECHAR 1
 #include <curses.h>

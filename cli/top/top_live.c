@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds the frames of cv top from the leader's rows and the output of cv health (dash_live.h). */
-#include "cli/top/dash_live.h"
+/* Builds the frames of cv top from the leader's rows and the output of cv health (top_live.h). */
+#include "cli/top/top_live.h"
 
 #include "base/clock.h"
 #include "base/error.h"
@@ -31,9 +31,9 @@ static void add_problem(struct rows *w, const json_t *problem)
     rows_text(w, F_action, member(problem, "action"));
 }
 
-static void take_health(struct dash_live *l)
+static void take_health(struct top_live *l)
 {
-    const struct dash_child *c = &l->check;
+    const struct top_child *c = &l->check;
     json_t *problems = json_loadb((const char *)c->output.p, c->output.n, 0, NULL);
     l->checked = true;
     l->health = c->status == CLI_OK            ? "OK"
@@ -56,7 +56,7 @@ static uint64_t states_of(struct text rows)
     return sum;
 }
 
-static void check_health(struct dash_live *l)
+static void check_health(struct top_live *l)
 {
     uint64_t states = states_of(rows_bytes(&l->frame)), waited_ms = clock_ms() - l->checked_ms;
     uint64_t due_ms = l->recheck || states != l->checked_states ? CHECK_PAUSE_MS
@@ -67,7 +67,7 @@ static void check_health(struct dash_live *l)
     l->checked_ms = clock_ms();
     l->checked_states = states;
     l->recheck = false;
-    if (dash_child_start(&l->check, false) < 0) {
+    if (top_child_start(&l->check, false) < 0) {
         l->checked = true;
         l->health = "";
     }
@@ -82,7 +82,7 @@ static bool is_load(enum field field)
            field == F_cpu || field == F_route;
 }
 
-void dash_rows_aged(struct text rows, uint64_t silence_ms, struct rows *w)
+void top_rows_aged(struct text rows, uint64_t silence_ms, struct rows *w)
 {
     for (struct row row; row_next(&rows, &row);) {
         struct text state = row_text(row, F_state);
@@ -101,7 +101,7 @@ void dash_rows_aged(struct text rows, uint64_t silence_ms, struct rows *w)
     }
 }
 
-static void add_silence(const struct dash_live *l, struct rows *w)
+static void add_silence(const struct top_live *l, struct rows *w)
 {
     const struct option_list *masters = &l->cluster->masters;
     struct buf why cleanup(buf_fini) = {0};
@@ -116,7 +116,7 @@ static void add_silence(const struct dash_live *l, struct rows *w)
 
 /* Copies the events and the graphs from the last frame when the leader changes. A new leader begins without them, just
  * when the user wants to know why it was elected. */
-static void keep_the_past(struct dash_live *l, struct row cluster)
+static void keep_the_past(struct top_live *l, struct row cluster)
 {
     const uint64_t leadership = row_number(cluster, F_leadership);
     struct text rest = rows_bytes(&l->frame);
@@ -146,7 +146,7 @@ static unsigned trend_seconds(struct text rows)
 }
 
 /* Fills the seconds that this leader's trend lacks with the last seconds of earlier leaders. */
-static void add_earlier_trend(const struct dash_live *l, struct text rows, struct rows *w)
+static void add_earlier_trend(const struct top_live *l, struct text rows, struct rows *w)
 {
     struct text rest = rows_bytes(&l->earlier_trend);
     struct row row;
@@ -155,7 +155,7 @@ static void add_earlier_trend(const struct dash_live *l, struct text rows, struc
     rows_append(w, rest);
 }
 
-static void make_frame(struct dash_live *l)
+static void make_frame(struct top_live *l)
 {
     struct text rows = {(const char *)l->news.rows.p, (uint32_t)l->news.rows.n}, problems = rows_bytes(&l->problems);
     struct rows *w = &l->frame;
@@ -178,16 +178,16 @@ static void make_frame(struct dash_live *l)
     }
     add_earlier_trend(l, rows, w);
     if (l->news.error)
-        dash_rows_aged(rows, l->news.silence_ms, w);
+        top_rows_aged(rows, l->news.silence_ms, w);
     else
         rows_append(w, rows);
-    dash_rows_aged(rows_bytes(&l->earlier), l->frame_ms - l->earlier_ms, w);
+    top_rows_aged(rows_bytes(&l->earlier), l->frame_ms - l->earlier_ms, w);
 }
 
-bool dash_live_step(struct dash_live *l)
+bool top_live_step(struct top_live *l)
 {
-    bool news = dash_feed_take(l->feed, &l->news);
-    if (dash_child_read(&l->check)) {
+    bool news = top_feed_take(l->feed, &l->news);
+    if (top_child_read(&l->check)) {
         news |= !l->checked && l->frame_ms; /* show the first health result at once */
         take_health(l);
     }
@@ -198,29 +198,29 @@ bool dash_live_step(struct dash_live *l)
     return news;
 }
 
-void dash_live_fds(const struct dash_live *l, struct pollfd fds[DASH_LIVE_FDS])
+void top_live_fds(const struct top_live *l, struct pollfd fds[TOP_LIVE_FDS])
 {
-    fds[0] = (struct pollfd){dash_feed_fd(l->feed), POLLIN};
-    fds[1] = (struct pollfd){dash_child_fd(&l->check), POLLIN};
+    fds[0] = (struct pollfd){top_feed_fd(l->feed), POLLIN};
+    fds[1] = (struct pollfd){top_child_fd(&l->check), POLLIN};
 }
 
-int dash_live_start(struct dash_live *l, const struct cli *cli, const struct cluster_options *cluster,
-                    uint32_t interval_ms)
+int top_live_start(struct top_live *l, const struct cli *cli, const struct cluster_options *cluster,
+                   uint32_t interval_ms)
 {
     l->cluster = cluster;
     l->health = "";
     l->origin_ms = clock_wall_ns() / NS_PER_MS - clock_ms();
-    int r = dash_command(cli, "health --json", (struct row){.kind = 0}, &l->check.words);
+    int r = top_command(cli, "health --json", (struct row){.kind = 0}, &l->check.words);
     if (r < 0)
         return r;
     check_health(l);
-    return dash_feed_start(&cluster->masters, interval_ms, &l->feed);
+    return top_feed_start(&cluster->masters, interval_ms, &l->feed);
 }
 
-void dash_live_stop(struct dash_live *l)
+void top_live_stop(struct top_live *l)
 {
-    dash_feed_stop(take(l->feed));
-    dash_child_fini(&l->check);
+    top_feed_stop(take(l->feed));
+    top_child_fini(&l->check);
     buf_fini(&l->news.rows);
     rows_fini(&l->frame);
     rows_fini(&l->problems);

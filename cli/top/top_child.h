@@ -6,7 +6,7 @@
 #include "report/rows.h"
 
 /* A child process and its output. A zeroed struct has no child. */
-struct dash_child {
+struct top_child {
     struct buf words; /* the child's arguments, each with a final zero */
     pid_t pid;        /* 0: the child is not running */
     int fd;
@@ -16,14 +16,14 @@ struct dash_child {
 
 /* Builds the arguments from a pattern such as "why :{path}", where a field in braces stands for the row's cell. With
  * cli NULL, the options that name the cluster are omitted. Errors: -ENOMEM. */
-int dash_command(const struct cli *cli, const char *pattern, struct row row, struct buf *words);
+int top_command(const struct cli *cli, const char *pattern, struct row row, struct buf *words);
 /* Formats the command as typed into a shell. The result borrows from line. */
-struct text dash_command_line(const struct buf *words, struct buf *line);
+struct text top_command_line(const struct buf *words, struct buf *line);
 
 /* Runs c->words. Errors: errno. */
-int dash_child_start(struct dash_child *c, bool with_stderr);
-int dash_child_fd(const struct dash_child *c); /* to poll; -1 if the child is not running */
+int top_child_start(struct top_child *c, bool with_stderr);
+int top_child_fd(const struct top_child *c); /* to poll; -1 if the child is not running */
 /* Reads the child's output. Returns true when the child has just ended. */
-bool dash_child_read(struct dash_child *c);
+bool top_child_read(struct top_child *c);
 /* Interrupts a running child as Ctrl-C would. */
-void dash_child_fini(struct dash_child *c);
+void top_child_fini(struct top_child *c);

@@ -5,18 +5,18 @@
 
 #include "cli/cli.h"
 
-#define DASH_INTERVAL_MIN_MS 200
-#define DASH_INTERVAL_MAX_MS 10000
+#define TOP_INTERVAL_MIN_MS 200
+#define TOP_INTERVAL_MAX_MS 10000
 
 /* Parses "500ms" or "2s". A bare number is seconds, as for top and vmstat. Errors: -EINVAL. */
-int dash_parse_time(const char *text, uint64_t *ret_ms);
+int top_parse_time(const char *text, uint64_t *ret_ms);
 
 /* Reads --interval, --count and --once, if they were given. Returns a status. */
-int dash_read_pace(struct cli *cli, uint32_t max_ms, uint32_t *interval_ms, uint64_t *count);
+int top_read_pace(struct cli *cli, uint32_t max_ms, uint32_t *interval_ms, uint64_t *count);
 
 /* From now on --timeout bounds each wait for a response, and no longer the whole command. */
-void dash_run_on(void);
+void top_run_on(void);
 
 /* Returns the width of the terminal on stdout. Without one, or with -o wide, the width is unlimited. */
-int dash_print_width(const struct cli *cli);
-bool dash_needs_ascii(void);
+int top_print_width(const struct cli *cli);
+bool top_needs_ascii(void);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Draws the scrolling pages that replace the table in cv top: the detail of a row, help, and the output of an
  * action. */
-#include "cli/top/dash.h"
+#include "cli/top/top_ui.h"
 
 #define FIGURE_WIDTH 40
 #define LABEL_WIDTH  9
@@ -48,8 +48,8 @@ static void add_lines(struct sheet *s, struct text text)
 static void add_command(struct sheet *s, struct pen p, const struct cli *cli, const char *pattern, struct row row)
 {
     struct buf words cleanup(buf_fini) = {0}, line cleanup(buf_fini) = {0};
-    if (dash_command(cli, pattern, row, &words) == 0)
-        add_wrapped(s, p, STYLE_CYAN, dash_command_line(&words, &line));
+    if (top_command(cli, pattern, row, &words) == 0)
+        add_wrapped(s, p, STYLE_CYAN, top_command_line(&words, &line));
 }
 
 /* ---- detail ----------------------------------------------------------------------------------------------------- */
@@ -69,29 +69,29 @@ static void add_texts(struct sheet *s, struct row row)
         const struct field_desc *f = &field_descs[in_order[i]];
         if ((!unit_is_text(f->unit) && f->unit != UNIT_ID) || !row_find(row, in_order[i], &cell))
             continue;
-        const struct words id = dash_format(UNIT_ID, cell.number);
+        const struct words id = top_format(UNIT_ID, cell.number);
         struct text text = cell.text.p ? cell.text : text_of(id.s);
         int width = canvas_measure(s->canvas, text);
         if (p.x > 1 && p.x + (int)strlen(f->name) + 1 + width > p.end)
             p = next_line(s);
         pen_printf(&p, STYLE_DIM, "%s ", f->name);
-        add_wrapped(s, p, dash_cell_style(row, cell.field) | STYLE_BOLD, text);
+        add_wrapped(s, p, top_cell_style(row, cell.field) | STYLE_BOLD, text);
         p.x += width + 2;
     }
 }
 
-static void add_graphs(const struct dash *d, struct sheet *s, struct row row)
+static void add_graphs(const struct top_ui *ui, struct sheet *s, struct row row)
 {
-    const enum field *graphs = d->table->view->graphs;
-    for (int g = 0; g < DASH_GRAPHS && graphs[g]; g++) {
+    const enum field *graphs = ui->table->view->graphs;
+    for (int g = 0; g < TOP_GRAPHS && graphs[g]; g++) {
         const struct field_desc *f = &field_descs[graphs[g]];
         struct pen p = next_line(s);
         pen_printf(&p, STYLE_BOLD, "%-*s", LABEL_WIDTH, f->heading);
-        int width = min(p.end - p.x - (int)sizeof(" 1.00ms  peak 1.00ms"), DASH_POINTS);
-        uint64_t peak = pen_graph(&p, g % 2 ? STYLE_CYAN : STYLE_GREEN, d->graphs[g], DASH_POINTS, width);
-        pen_printf(&p, dash_cell_style(row, graphs[g]), " %6s", dash_format_of(row, graphs[g]).s);
+        int width = min(p.end - p.x - (int)sizeof(" 1.00ms  peak 1.00ms"), TOP_POINTS);
+        uint64_t peak = pen_graph(&p, g % 2 ? STYLE_CYAN : STYLE_GREEN, ui->graphs[g], TOP_POINTS, width);
+        pen_printf(&p, top_cell_style(row, graphs[g]), " %6s", top_format_of(row, graphs[g]).s);
         if (width > 0)
-            pen_printf(&p, STYLE_DIM, "  peak %s", dash_format(f->unit, peak).s);
+            pen_printf(&p, STYLE_DIM, "  peak %s", top_format(f->unit, peak).s);
     }
 }
 
@@ -111,17 +111,17 @@ static void add_figures(struct sheet *s, struct row row)
             p = next_line(s);
         p.x = n++ % across * FIGURE_WIDTH;
         p.end = p.x + FIGURE_WIDTH;
-        pen_printf(&p, dash_cell_style(row, cell.field), "%*s%s ", LABEL_WIDTH - (int)strlen(unit),
-                   dash_format(f->unit, cell.number).s, unit);
+        pen_printf(&p, top_cell_style(row, cell.field), "%*s%s ", LABEL_WIDTH - (int)strlen(unit),
+                   top_format(f->unit, cell.number).s, unit);
         pen_text(&p, STYLE_DIM, text_of(f->meaning));
     }
 }
 
-static void add_actions(const struct dash *d, struct sheet *s, struct row row)
+static void add_actions(const struct top_ui *ui, struct sheet *s, struct row row)
 {
-    const struct dash_action *a;
-    for (int n = 0; (a = dash_view_action(d->table->view, row, n)); n++) {
-        bool locked = a->changes && !d->writable;
+    const struct top_action *a;
+    for (int n = 0; (a = top_view_action(ui->table->view, row, n)); n++) {
+        bool locked = a->changes && !ui->writable;
         s->y += n == 0;
         struct pen p = next_line(s);
         pen_printf(&p, locked ? STYLE_DIM : STYLE_BOLD, "[%d] ", n + 1);
@@ -131,32 +131,32 @@ static void add_actions(const struct dash *d, struct sheet *s, struct row row)
     }
 }
 
-static void add_same_as(const struct dash *d, struct sheet *s, struct row row)
+static void add_same_as(const struct top_ui *ui, struct sheet *s, struct row row)
 {
     struct pen p = next_line(s);
     pen_text(&p, STYLE_DIM, TEXT("same as: "));
-    add_command(s, p, d->cli, d->table->view->same_as, row);
+    add_command(s, p, ui->cli, ui->table->view->same_as, row);
 }
 
-static void add_detail(const struct dash *d, struct sheet *s)
+static void add_detail(const struct top_ui *ui, struct sheet *s)
 {
     struct sheet foot = {s->canvas};
     struct row row;
-    if (!dash_detail_row(d, &row))
+    if (!top_detail_row(ui, &row))
         return add_lines(s, TEXT("This row is not there at this time. [ steps back."));
-    add_same_as(d, &foot, row); /* this call only counts the lines */
+    add_same_as(ui, &foot, row); /* this call only counts the lines */
     int foot_top = max(s->bottom - foot.y, (s->top + s->bottom + 1) / 2);
-    add_same_as(d, &(struct sheet){s->canvas, foot_top, s->bottom, foot_top}, row);
+    add_same_as(ui, &(struct sheet){s->canvas, foot_top, s->bottom, foot_top}, row);
     s->bottom = foot_top;
     add_texts(s, row);
-    add_graphs(d, s, row);
-    add_actions(d, s, row);
+    add_graphs(ui, s, row);
+    add_actions(ui, s, row);
     add_figures(s, row);
 }
 
 /* ---- help and output -------------------------------------------------------------------------------------------- */
 
-static void add_help(const struct dash *d, struct sheet *s)
+static void add_help(const struct top_ui *ui, struct sheet *s)
 {
     add_lines(s, TEXT("1-8 Tab  choose a view; e: events\n"
                       "Up Down  choose a row; also PgUp, PgDn, Home, End, j, k\n"
@@ -170,21 +170,21 @@ static void add_help(const struct dash *d, struct sheet *s)
                       "r        record to a file, with the last ten minutes\n"
                       "d        dump this frame to a file, as JSON\n"
                       "Esc q    go back; q: quit\n\n"));
-    for (const struct dash_column *c = d->table->columns; c->field; c++) {
+    for (const struct top_column *c = ui->table->columns; c->field; c++) {
         struct pen p = next_line(s);
-        pen_printf(&p, STYLE_BOLD, "%-*s ", LABEL_WIDTH - 1, dash_column_heading(c));
+        pen_printf(&p, STYLE_BOLD, "%-*s ", LABEL_WIDTH - 1, top_column_heading(c));
         add_wrapped(s, p, STYLE_PLAIN, text_of(field_descs[c->field].meaning));
     }
 }
 
-static void add_output(const struct dash *d, struct sheet *s)
+static void add_output(const struct top_ui *ui, struct sheet *s)
 {
-    const struct dash_child *c = &d->action;
+    const struct top_child *c = &ui->action;
     struct buf line cleanup(buf_fini) = {0};
     struct pen p = next_line(s);
     pen_text(&p, STYLE_DIM, TEXT("$ "));
-    add_wrapped(s, p, STYLE_CYAN | STYLE_BOLD, dash_command_line(&c->words, &line));
-    if (d->prompt == PROMPT_CONFIRM)
+    add_wrapped(s, p, STYLE_CYAN | STYLE_BOLD, top_command_line(&c->words, &line));
+    if (ui->prompt == PROMPT_CONFIRM)
         return add_lines(s, TEXT("This command changes the cluster."));
     add_lines(s, (struct text){(const char *)c->output.p, (uint32_t)c->output.n});
     p = next_line(s);
@@ -194,23 +194,23 @@ static void add_output(const struct dash *d, struct sheet *s)
         pen_printf(&p, c->status ? STYLE_RED : STYLE_GREEN, "exit status %d", c->status);
 }
 
-static void add_page(const struct dash *d, struct sheet *s)
+static void add_page(const struct top_ui *ui, struct sheet *s)
 {
-    if (d->page == PAGE_DETAIL)
-        add_detail(d, s);
-    else if (d->page == PAGE_HELP)
-        add_help(d, s);
+    if (ui->page == PAGE_DETAIL)
+        add_detail(ui, s);
+    else if (ui->page == PAGE_HELP)
+        add_help(ui, s);
     else
-        add_output(d, s);
+        add_output(ui, s);
 }
 
-int dash_page(struct dash *d, struct canvas *c, int top, int bottom)
+int top_page(struct top_ui *ui, struct canvas *c, int top, int bottom)
 {
     struct canvas nowhere = {.width = c->width, .ascii = c->ascii};
     struct sheet trial = {&nowhere, top, bottom, top};
-    add_page(d, &trial);
+    add_page(ui, &trial);
     int hidden = max(trial.y - trial.bottom, 0);
-    d->scroll = max(min(d->scroll, hidden), 0);
-    add_page(d, &(struct sheet){c, top, bottom, top - d->scroll});
-    return hidden - d->scroll;
+    ui->scroll = max(min(ui->scroll, hidden), 0);
+    add_page(ui, &(struct sheet){c, top, bottom, top - ui->scroll});
+    return hidden - ui->scroll;
 }

@@ -6,15 +6,15 @@
 
 #include "base/bound.h"
 #include "base/random.h"
-#include "cli/top/dash.h"
-#include "cli/top/dash_term.h"
+#include "cli/top/top_ui.h"
+#include "cli/top/top_term.h"
 
 static struct rows rows;
-static struct dash d = {.history.fd = -1, .record_fd = -1, .interval_ms = 1000};
+static struct top_ui ui = {.history.fd = -1, .record_fd = -1, .interval_ms = 1000};
 
 static bool shown_as(enum unit unit, uint64_t value, const char *text)
 {
-    return strcmp(dash_format(unit, value).s, text) == 0;
+    return strcmp(top_format(unit, value).s, text) == 0;
 }
 
 TEST(numbers_keep_the_width_of_their_column)
@@ -23,7 +23,7 @@ TEST(numbers_keep_the_width_of_their_column)
     bool fit = true;
     for (uint64_t value = 0; value < 3600 * NS_PER_S; value += value / 2000 + 1)
         for (size_t i = 0; i < array_size(units); i++)
-            fit &= (int)strlen(dash_format(units[i], value).s) <= unit_width(units[i]);
+            fit &= (int)strlen(top_format(units[i], value).s) <= unit_width(units[i]);
     ck_assert(fit);
     ck_assert(shown_as(UNIT_BYTES, 1536, "1.50K") && shown_as(UNIT_NS, 999600, "1.00ms"));
     ck_assert(shown_as(UNIT_PER_S, 200, "0.2") && shown_as(UNIT_SHARE, 999, "99.9"));
@@ -33,25 +33,25 @@ static void add_seconds(uint64_t n)
 {
     int r = 0;
     for (uint64_t second = 0; second <= n; second++)
-        r |= dash_history_add(&d.history, second * 1000, (struct text){(const char *)&second, sizeof(second)});
+        r |= top_history_add(&ui.history, second * 1000, (struct text){(const char *)&second, sizeof(second)});
     ck_ok(r);
 }
 
 TEST(history_reaches_ten_minutes_back)
 {
     add_seconds(1000);
-    ck_assert_uint_eq(d.history.count, 601);
-    ck_ok(dash_history_load(&d.history, dash_history_find(&d.history, 400999), &d.frame));
-    ck_assert_mem_eq(d.frame.p, &(uint64_t){400}, sizeof(uint64_t));
+    ck_assert_uint_eq(ui.history.count, 601);
+    ck_ok(top_history_load(&ui.history, top_history_find(&ui.history, 400999), &ui.frame));
+    ck_assert_mem_eq(ui.frame.p, &(uint64_t){400}, sizeof(uint64_t));
 }
 
 TEST(a_full_history_keeps_its_ten_minutes_in_longer_steps)
 {
     ck_ok(bounds_lower("dash_history_bytes=1300"));
     add_seconds(2000);
-    const struct dash_entry *e = d.history.entries;
-    ck_assert(d.history.bytes <= 1300 && e[0].at_ms <= 1400000 && e[d.history.count - 1].at_ms == 2000000);
-    for (uint32_t i = 1; i < d.history.count; i++)
+    const struct top_entry *e = ui.history.entries;
+    ck_assert(ui.history.bytes <= 1300 && e[0].at_ms <= 1400000 && e[ui.history.count - 1].at_ms == 2000000);
+    for (uint32_t i = 1; i < ui.history.count; i++)
         ck_assert_uint_le(e[i].at_ms - e[i - 1].at_ms, 25000);
 }
 
@@ -60,8 +60,8 @@ TEST(a_name_stays_one_argument)
     struct buf words cleanup(buf_fini) = {0}, line cleanup(buf_fini) = {0};
     rows_add(&rows, ROW_HOT);
     rows_text(&rows, F_path, TEXT("/a b'$(c){id}\0--force"));
-    ck_ok(dash_command(&(struct cli){.dir = "/x"}, "free :{path}", row_first(rows_bytes(&rows), ROW_HOT), &words));
-    ck_assert(text_equal(dash_command_line(&words, &line), TEXT("cv --dir /x free ':/a b'\\''$(c){id}'")));
+    ck_ok(top_command(&(struct cli){.dir = "/x"}, "free :{path}", row_first(rows_bytes(&rows), ROW_HOT), &words));
+    ck_assert(text_equal(top_command_line(&words, &line), TEXT("cv --dir /x free ':/a b'\\''$(c){id}'")));
 }
 
 /* Rows of any kind with any cells, also texts for numbers. */
@@ -78,7 +78,7 @@ static void add_odd_frame(struct prng *p, uint64_t at_ms)
             else
                 rows_number(&rows, f, UINT64_MAX >> prng_below(p, 64));
     }
-    ck_ok(dash_history_add(&d.history, at_ms, rows_bytes(&rows)));
+    ck_ok(top_history_add(&ui.history, at_ms, rows_bytes(&rows)));
 }
 
 /* Each line has printable characters only, and is exactly as wide as the screen. */
@@ -105,17 +105,17 @@ TEST_TIMEOUT(any_key_at_any_size_gives_a_clean_screen, 60)
     struct prng p = {1};
     ck_assert(setlocale(LC_CTYPE, "C.UTF-8"));
     for (int v = 0; v < VIEWS; v++)
-        dash_table_init(&d.tables[v], &dash_views[v]);
-    d.table = d.tables;
+        top_table_init(&ui.tables[v], &top_views[v]);
+    ui.table = ui.tables;
     for (unsigned i = 0; i < 1000; i++) {
         if (i % 50 == 49) {
             add_odd_frame(&p, i * 100ull);
-            json_decref(dash_json(&d, true));
+            json_decref(top_json(&ui, true));
         }
-        dash_key(&d, i % 3 ? (unsigned char)keys[prng_below(&p, sizeof(keys) - 1)] : TERM_UP + (int)prng_below(&p, 10));
+        top_key(&ui, i % 3 ? (unsigned char)keys[prng_below(&p, sizeof(keys) - 1)] : TERM_UP + (int)prng_below(&p, 10));
         c.ascii = i % 5 == 0;
         int r = canvas_reset(&c, (int)prng_below(&p, i % 10 ? 100 : 300), (int)prng_below(&p, 40));
-        dash_draw(&d, &c);
+        top_draw(&ui, &c);
         if (r < 0 || !is_clean(&c))
             ck_abort_msg("step %u at %dx%d", i, c.width, c.height);
     }

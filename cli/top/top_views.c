@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The views of cv top: the columns of each, and the commands that go with a row (dash_views.h). */
-#include "cli/top/dash_views.h"
+/* The views of cv top: the columns of each, and the commands that go with a row (top_views.h). */
+#include "cli/top/top_views.h"
 
 #include <unistd.h>
 
@@ -110,7 +110,7 @@ static bool can_pause(struct row row)
 }
 
 // clang-format off
-const struct dash_view dash_views[VIEWS] = {
+const struct top_view top_views[VIEWS] = {
     [VIEW_MOUNTS] = {
         "mounts", "Mounts", ROW_CLIENT, F_read,
         .empty = "No client is connected. cv mount :/ DIR mounts the namespace.",
@@ -221,15 +221,15 @@ const struct dash_view dash_views[VIEWS] = {
 };
 // clang-format on
 
-const struct dash_action *dash_view_action(const struct dash_view *view, struct row row, int n)
+const struct top_action *top_view_action(const struct top_view *view, struct row row, int n)
 {
-    for (const struct dash_action *a = view->actions; a->label; a++)
+    for (const struct top_action *a = view->actions; a->label; a++)
         if ((!a->valid || a->valid(row)) && n-- == 0)
             return a;
     return NULL;
 }
 
-const char *dash_column_heading(const struct dash_column *column)
+const char *top_column_heading(const struct top_column *column)
 {
     return column->heading ? column->heading : field_descs[column->field].heading;
 }

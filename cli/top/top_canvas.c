@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The grid of styled characters on which cv top draws (dash_canvas.h). */
-#include "cli/top/dash_canvas.h"
+/* The grid of styled characters on which cv top draws (top_canvas.h). */
+#include "cli/top/top_canvas.h"
 
 #include <errno.h>
 #include <stdarg.h>
