@@ -79,7 +79,7 @@ $(O)/test/test_%: $$(call objs,$$(or $$(wildcard tests/unit/*/test_$$*.c),tests/
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $(filter %.o,$^) -Wl,--start-group $(libs) -Wl,--end-group \
 	    $(all_libs) $(call pkg_libs,check) -Wl,--wrap=_mark_point -o $@
 
-# The simulation of imports replaces the clock, the loops, libcurl and the scribe. The last five are for its mutants.
+# The simulation of imports replaces the clock, the loops, libcurl and the applier. The last five are for its mutants.
 import_wraps := clock_gettime random_u64 loop_post loop_timer_start loop_timer_stop loop_start loop_stop loop_join io_work \
     ufs_transfer_start ufs_transfer_cancel ufs_transfer_drop master_applier_add_home master_applier_push \
     master_ufs_is_down master_ufs_count_stale web_back_off fresh_judge import_seen_has

@@ -218,17 +218,17 @@ static bool may_check(const struct worker_periodic *c)
     return (c->all.running || c->written.running) && (!c->paced || c->credit > 0 || is_urgent(c));
 }
 
-/* Finish a page. go_on: the sweep of this page has more pages. */
-static void page_over(struct worker_periodic *c, bool go_on)
+/* Finish a page. has_more: the sweep of this page has more pages. */
+static void page_over(struct worker_periodic *c, bool has_more)
 {
     const bool written = c->current == &c->written;
     c->requesting_blocks = false;
-    c->current->running = go_on;
-    if (!go_on)
+    c->current->running = has_more;
+    if (!has_more)
         c->credit = min(c->credit, (int64_t)PAGE);
-    if (!go_on && written)
+    if (!has_more && written)
         c->space_beat = c->beats + SPACE_REST * (c->beats - c->began_beat);
-    else if (!go_on)
+    else if (!has_more)
         c->rest = SWEEP_EVERY;
     if (c->stopped)
         stopped_when_quiet(c);

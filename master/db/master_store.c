@@ -554,12 +554,12 @@ static int open_file(struct master_store *s, const rocksdb_livefiles_t *files, i
     return master_iter_error(it);
 }
 
-int master_store_open_files(struct master_store *s, bool (*go_on)(void *arg), void *arg)
+int master_store_open_files(struct master_store *s, bool (*should_continue)(void *arg), void *arg)
 {
     const rocksdb_livefiles_t *files = rocksdb_livefiles(s->db);
     const int count = rocksdb_livefiles_count(files);
     int r = 0;
-    for (int i = 0; count > OPENED_AT_START && i < count && r == 0 && go_on(arg); i++)
+    for (int i = 0; count > OPENED_AT_START && i < count && r == 0 && should_continue(arg); i++)
         r = open_file(s, files, i);
     rocksdb_livefiles_destroy(files);
     return r;

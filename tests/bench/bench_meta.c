@@ -154,9 +154,9 @@ static void bench_create(void)
         written[round] = (double)write_ns / (double)n;
     }
     row("create: prepare (network thread)", prepared);
-    row("create: execute (scribe)", execute_ns);
-    row("create: close the batch of 100 (scribe)", closed);
-    row("create: commit (scribe)", committed);
+    row("create: execute (applier)", execute_ns);
+    row("create: close the batch of 100 (applier)", closed);
+    row("create: commit (applier)", committed);
     row("create: seal, sort, walk, free (writer)", written);
     printf("%-44s %8.1f bytes\n", "create: log", (double)log_bytes / (double)file_count);
 }

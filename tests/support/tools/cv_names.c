@@ -28,7 +28,7 @@ static sem_t ended;
 static void on_done(struct curvine_request *q);
 
 /* The lane's next file; without one left it ends. */
-static void go_on(struct lane *l)
+static void send_next(struct lane *l)
 {
     unsigned long n = next++;
     if (n >= count) {
@@ -49,7 +49,7 @@ static void go_on(struct lane *l)
 static void on_done(struct curvine_request *q)
 {
     failed += q->result < 0;
-    go_on(container_of(q, struct lane, request));
+    send_next(container_of(q, struct lane, request));
 }
 
 int main(int argc, char **argv)
@@ -70,7 +70,7 @@ int main(int argc, char **argv)
     }
     sem_init(&ended, 0, 0);
     for (int i = 0; i < WIDTH; i++)
-        go_on(&lanes[i]);
+        send_next(&lanes[i]);
     for (int i = 0; i < WIDTH; i++)
         while (sem_wait(&ended) < 0)
             ;

@@ -55,7 +55,7 @@ static void submit(struct lane *l, uint64_t directory, uint32_t name_n)
     curvine_submit(cv, &l->request);
 }
 
-static void go_on(struct lane *l)
+static void send_next(struct lane *l)
 {
     uint64_t n = next++;
     if (n >= end) {
@@ -74,7 +74,7 @@ static void on_done(struct curvine_request *q)
     must(q->result, l->name);
     done += op == CURVINE_READDIR ? q->entry_count : 1;
     if (op != CURVINE_READDIR || q->end || !q->entry_count)
-        return go_on(l);
+        return send_next(l);
     const struct curvine_text last = q->entries[q->entry_count - 1].name;
     memcpy(l->name, last.p, last.n);
     submit(l, q->inode, last.n);
@@ -122,7 +122,7 @@ int main(int argc, char **argv)
     const uint64_t began_ns = clock_ns();
     sem_init(&ended, 0, 0);
     for (int i = 0; i < WIDTH; i++)
-        go_on(&lanes[i]);
+        send_next(&lanes[i]);
     for (int i = 0; i < WIDTH; i++)
         while (sem_wait(&ended) < 0)
             continue;
