@@ -136,15 +136,7 @@ static int rename_target(struct copier *c, const struct file *f)
                                 .name = last_name(s->temporary),
                                 .inode2 = s->directory,
                                 .value = last_name(s->path)};
-    int r = run_request(c, &q);
-    if (r < 0 || q.attr.atime_ns == f->mtime_ns)
-        return r;
-    /* Set the atime separately, since a master of version 0.1 ignores the one in a commit. If this fails, the copy
-     * still counts as complete. */
-    q = (struct curvine_request){
-        .op = CURVINE_SETATTR, .inode = q.attr.inode, .valid = CURVINE_SET_ATIME, .atime_ns = f->mtime_ns};
-    (void)run_request(c, &q);
-    return 0;
+    return run_request(c, &q);
 }
 
 static void remove_target(struct copier *c, const struct side *s)

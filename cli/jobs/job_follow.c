@@ -147,16 +147,12 @@ static int show_stored_note(const struct rec_job_note *note, void *arg)
     return 0;
 }
 
-/* Returns how much the workers can cache beside their unsaved data. UINT64_MAX: a master of version 0.1 does not
- * report that. */
+/* Returns how much the workers can cache beside their unsaved data. */
 static uint64_t free_space_of(const struct cluster_map *map)
 {
     uint64_t sum = 0;
-    for (unsigned i = 0; i < map->count; i++) {
-        if (map->workers[i].up && !map->workers[i].dirty && !map->workers[i].free_space)
-            return UINT64_MAX;
+    for (unsigned i = 0; i < map->count; i++)
         sum += volumes_free_space(&map->workers[i]);
-    }
     return sum;
 }
 

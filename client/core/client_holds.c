@@ -1,8 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Tracks the files of a local worker that are open here: see client_holds.h. A worker of version 0.1 does not return
- * the number of a block_open in its response. The client then sends releases only while no block_open is in flight.
- */
+/* Tracks the files of a local worker that are open here: see client_holds.h. */
 #include "client/core/client_holds.h"
 
 #include <assert.h>
@@ -142,13 +139,11 @@ void client_opening_end(struct client_holds *h, struct client_opening *o, bool l
         h->lost = max(h->lost, o->order);
 }
 
-struct client_backing *client_opening_given(struct client_holds *h, struct client_opening *o, uint64_t file, int *fd,
-                                            bool ordered)
+struct client_backing *client_opening_given(struct client_holds *h, struct client_opening *o, uint64_t file, int *fd)
 {
     struct client_backing *b = find(h, file);
     if (!b)
         b = add(h, file);
-    h->ordered = ordered;
     if (b) {
         b->order = max(b->order, o->order);
         b->reporting = false; /* the release in flight is older than this call */
@@ -179,7 +174,7 @@ static bool put_id(struct client_holds *h, size_t limit, uint64_t file)
 bool client_holds_next_release(struct client_holds *h, struct msg_block_release *ret)
 {
     bool quiet = list_empty(&h->openings);
-    if (h->reporting || !client_holds_unreported(h) || (!quiet && !h->ordered))
+    if (h->reporting || !client_holds_unreported(h))
         return false;
     uint64_t order = quiet ? h->order : list_entry(h->openings.next, struct client_opening, link)->order - 1;
     struct client_backing *b;

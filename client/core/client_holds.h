@@ -54,7 +54,6 @@ struct client_holds {
     struct list openings;        /* client_opening, by order */
     uint64_t order;              /* the number of the newest call */
     uint64_t lost;               /* the order of the newest call that ended without a response; 0: none is unreported */
-    bool ordered;                /* the worker understands `order`; workers of version 0.1 do not */
     bool reporting;              /* a release is in flight */
     uint64_t reporting_lost;
     struct buf text; /* the file ids in the release in flight */
@@ -68,10 +67,9 @@ int client_opening_begin(struct client_holds *h, struct client_opening *o, struc
 /* Ends a call of block_open that brought no file. lost: no response came, so the worker may have given us a file. */
 void client_opening_end(struct client_holds *h, struct client_opening *o, bool lost);
 /* Ends a call of block_open whose response names a file. *fd is the descriptor that came with the response, which
- * this function takes, or -1. ordered: the response repeats the call's number. Returns a reference for
+ * this function takes, or -1. Returns a reference for
  * client_backing_unref(). NULL: we have no descriptor of the file, and will report it as closed. */
-struct client_backing *client_opening_given(struct client_holds *h, struct client_opening *o, uint64_t file, int *fd,
-                                            bool ordered);
+struct client_backing *client_opening_given(struct client_holds *h, struct client_opening *o, uint64_t file, int *fd);
 
 void client_backing_unref(struct client_backing *b); /* any thread */
 

@@ -152,19 +152,6 @@ static void sleep_for(struct request *r, uint64_t ms)
     resume_at(r, r->woken || !r->q ? 0 : clock_ns() + ms * NS_PER_MS);
 }
 
-/* Returns whether a RELEASE of a file with locks is queued for the same inode. close(2) does not wait for the
- * kernel's RELEASE, so a program's next request can overtake it. This helps where the leader is of 0.4 or before,
- * which does not ask a lock's holder about pending closes. */
-static bool close_follows(const struct request *r)
-{
-    list_for_each (e, &r->line) {
-        const struct curvine_request *q = list_entry(e, struct request, line)->q;
-        if (q && q->op == CURVINE_RELEASE && q->file->locked)
-            return true;
-    }
-    return false;
-}
-
 static void apply_outcome(struct request *r, const struct msg_lock_response *a)
 {
     uint8_t action = r->message.action;
@@ -180,10 +167,10 @@ static void apply_outcome(struct request *r, const struct msg_lock_response *a)
         r->queued = true;
         client_locks_listen(r->locks);
         sleep_for(r, PATIENCE_MS);
-    } else if (in_time && (a->outcome == LOCK_LATER || (a->outcome == LOCK_REFUSED && close_follows(r)))) {
+    } else if (in_time && a->outcome == LOCK_LATER) {
         r->message.question = a->question;
         r->pause_ms = min(r->pause_ms + r->pause_ms / 2 + 1, (uint32_t)LATER_MS);
-        sleep_for(r, a->outcome == LOCK_LATER ? r->pause_ms : 0);
+        sleep_for(r, r->pause_ms);
     } else if (action == LOCK_TEST && a->outcome != LOCK_LATER && r->q) {
         tested(r, a);
     } else {

@@ -341,8 +341,7 @@ int client_block_opened(struct client_block *b, struct client_local_call *c, int
     if (h->open_count >= bound(client_backings))
         client_holds_sweep(h);
     int none = -1;
-    struct client_backing *backing =
-        client_opening_given(h, &c->opening, a.file, f->fd_count ? &f->fds[0] : &none, a.order == c->opening.order);
+    struct client_backing *backing = client_opening_given(h, &c->opening, a.file, f->fd_count ? &f->fds[0] : &none);
     if (!backing)
         return f->header.flags & FRAME_FDS ? -EMFILE : -CV_BAD_MESSAGE;
     r = wanted ? take_response(b, c, &a, backing, f->fd_count > 1 ? f->fds[1] : -1) : 0;

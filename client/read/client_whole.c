@@ -37,7 +37,7 @@ int client_whole_on_response(struct client_worker *w, struct client_opening *o, 
         return r;
     }
     int none = -1;
-    struct client_backing *b = client_opening_given(h, o, a.file, f->fd_count ? &f->fds[0] : &none, true);
+    struct client_backing *b = client_opening_given(h, o, a.file, f->fd_count ? &f->fds[0] : &none);
     if (!b)
         return -EMFILE;
     if (a.whole)

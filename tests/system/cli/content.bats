@@ -74,6 +74,9 @@ no_leftovers() {
     make_tree
     run -0 c fs put -r tree :/
     has "put: 70 files"
+    for file in $(cd tree && find . -maxdepth 1 -type f -printf '%P\n' | grep -x '[a-z]*'); do
+        c fs stat -o json ":/tree/$file" | jq -e '.accessed and .accessed == .modified'
+    done
     run -0 c fs get -r :/tree back
     has "get: 70 files"
     diff -r tree back

@@ -295,7 +295,7 @@ static void end_call(struct call *call, bool answered)
         client_opening_end(&c->holds, &call->opening, !answered);
         return;
     }
-    struct client_backing *b = client_opening_given(&c->holds, &call->opening, call->response.file, &call->fd, true);
+    struct client_backing *b = client_opening_given(&c->holds, &call->opening, call->response.file, &call->fd);
     m.opened += b != NULL;
     if (b && call->version == m.versions[call->inode] && call->response.readable & 1) {
         let_go(v);
