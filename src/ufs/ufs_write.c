@@ -6,10 +6,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "ufs/ufs_change.h"
+
+#define CLEAN_NS (5 * NS_PER_S) /* the time for each request that cleans up after a failed probe */
 
 static const struct ufs_identity another = {.etag = "0123456789abcdef0123456789abcdef", .size = 1};
 
@@ -30,11 +33,13 @@ static const struct probe_step {
 struct probe {
     struct ufs_op *op, step;
     unsigned at, enforced;
-    bool cancelled, written;
+    int result;
+    bool cancelled, cleans;
+    bool written;  /* the store may have the object */
+    bool in_doubt; /* the store may still execute a PUT, even after our DELETE */
     char key[sizeof(UFS_HIDDEN) + 32];
     /* The fields below are for the test of whether a multipart upload enforces its condition. */
     const struct ufs_identity *expect;
-    int result;
     struct ufs_memory_source memory;
     struct ufs_part part;
     char upload_id[UFS_UPLOAD_ID_MAX];
@@ -46,12 +51,63 @@ static bool has_conditions(const struct ufs *u)
     return ufs_param_row(u->ops->scheme, "conditions", &usual);
 }
 
+static void probe_send(struct probe *p, const struct ufs_write *w, void (*done)(struct ufs_op *))
+{
+    ufs_catch_up(p->op);
+    p->step.deadline_ns = p->cleans ? clock_ns() + CLEAN_NS : p->op->deadline_ns;
+    p->step.watch = p->cleans ? NULL : p->op->watch;
+    ufs_change_start(p->op->ufs, &p->step, w, true, done);
+}
+
+/* ---- ending ---- */
+
+static void probe_finish(struct probe *p)
+{
+    struct ufs_op *op = p->op;
+    const int result = p->result;
+    char why[sizeof(op->message)];
+    if (p->written)
+        log_warn(p->step.result, "delete the test object '%s' in %s, leaving it", p->key, op->ufs->uri);
+    if (result < 0 && !p->expect && (p->written || p->in_doubt)) {
+        memcpy(why, op->message, sizeof(why));
+        snprintf(op->message, sizeof(op->message), UFS_PROBE_LEFT " (%s): %.310s", p->key, why);
+    }
+    free(p);
+    ufs_finish(op, result);
+}
+
+static void probe_cleaned(struct ufs_op *step);
+
+/* Ends the probe with p->result. First it aborts the upload and deletes the object, if the steps have not. These
+ * requests have their own time, since the probe's deadline may have passed, or it was cancelled. */
+static void probe_clean(struct probe *p)
+{
+    const struct ufs_write w = {.kind = *p->upload_id ? UFS_WRITE_ABORT : UFS_WRITE_DELETE,
+                                .key = text_of(p->key),
+                                .upload_id = text_of(p->upload_id)};
+    if (!p->written || ufs_newest(p->op->ufs)->closing)
+        return probe_finish(p);
+    p->cleans = true;
+    probe_send(p, &w, probe_cleaned);
+}
+
+static void probe_cleaned(struct ufs_op *step)
+{
+    struct probe *p = container_of(step, struct probe, step);
+    if (*p->upload_id) {
+        p->upload_id[0] = '\0';
+        return probe_clean(p);
+    }
+    p->written = step->result < 0;
+    probe_finish(p);
+}
+
+/* ---- permissions and conditions ---- */
+
 static void probe_end(struct probe *p, int result)
 {
     struct ufs_op *op = p->op;
-    if (result < 0 && p->written)
-        snprintf(op->message, sizeof(op->message), UFS_PROBE_LEFT " (%s): %.310s", p->key, p->step.message);
-    else if (result < 0)
+    if (result < 0)
         memcpy(op->message, p->step.message, sizeof(op->message));
     else
         op->ufs->enforced = p->enforced;
@@ -72,23 +128,18 @@ static void probe_end(struct probe *p, int result)
             ufs_enforced_names[p->enforced]);
         result = -EOPNOTSUPP;
     }
-    free(p);
-    ufs_finish(op, result);
-}
-
-static void probe_send(struct probe *p, const struct ufs_write *w, void (*done)(struct ufs_op *))
-{
-    ufs_catch_up(p->op);
-    p->step.deadline_ns = p->op->deadline_ns;
-    p->step.watch = p->op->watch;
-    ufs_change_start(p->op->ufs, &p->step, w, true, done);
+    p->result = result;
+    probe_clean(p);
 }
 
 static void probe_stepped(struct ufs_op *step);
 
 static void probe_step(struct probe *p)
 {
-    const struct ufs_write w = {.kind = steps[p->at].kind, .key = text_of(p->key), .expect = steps[p->at].expect};
+    const struct ufs_write w = {.kind = steps[p->at].kind,
+                                .key = text_of(p->key),
+                                .expect = steps[p->at].expect,
+                                .in_doubt = steps[p->at].kind == UFS_WRITE_PUT ? &p->in_doubt : NULL};
     probe_send(p, &w, probe_stepped);
 }
 
@@ -97,7 +148,9 @@ static void probe_stepped(struct ufs_op *step)
     struct probe *p = container_of(step, struct probe, step);
     const unsigned last = array_size(steps) - 1;
     int r = steps[p->at].tests ? 0 : step->result;
-    p->written |= steps[p->at].kind == UFS_WRITE_PUT && (step->result == 0 || step->result == -CV_DEADLINE);
+    if (steps[p->at].kind == UFS_WRITE_PUT)
+        p->written |= step->result == 0 || step->result == -CV_DEADLINE || step->result == -ECANCELED || p->in_doubt;
+    p->written &= p->at < last || step->result < 0;
     if (step->result != -CV_STALE_IDENTITY)
         p->enforced &= ~steps[p->at].tests;
     if (p->cancelled || r < 0 || p->at == last) {
@@ -157,11 +210,11 @@ static void parts_stepped(struct ufs_op *step)
     }
     if (!p->cancelled && p->at < array_size(parts_steps))
         return parts_step(p);
-    r = p->cancelled ? -ECANCELED : p->result;
-    if (r == 0)
+    p->result = p->cancelled ? -ECANCELED : p->result;
+    if (p->result == 0)
         op->ufs->abilities |= guard_of_parts(p->expect);
-    free(p);
-    ufs_finish(op, r);
+    p->written = p->cancelled || step->result < 0;
+    probe_clean(p);
 }
 
 /* ---- entry points ---- */
@@ -170,7 +223,8 @@ static void probe_cancel(struct ufs_op *op)
 {
     struct probe *p = op->state;
     p->cancelled = true;
-    ufs_cancel(&p->step);
+    if (!p->cleans)
+        ufs_cancel(&p->step);
 }
 
 void ufs_write(struct ufs *u, struct ufs_op *op, const struct ufs_write *w, void (*done)(struct ufs_op *))

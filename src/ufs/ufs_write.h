@@ -99,6 +99,7 @@ enum ufs_write_kind {
     UFS_WRITE_SWEEP, /* key, tag; in a store that renames. Deletes the temporary files that interrupted writes with this tag
                       * have left beside the key. No such write may still run */
     UFS_WRITE_PROBE, /* tests that we may write and delete. Makes and removes an object that listings hide; op->message may remark.
+                      * A failed or cancelled probe still removes it, which can take a few seconds; ufs_close() does not.
                       * With expect: tests that COMPLETE enforces such a condition, else -CV_NO_CONDITIONS */
     /* Uploads in parts. -CV_UPLOAD_GONE: the store does not know upload_id.
      * -CV_NO_PARTS: it takes this key only in one request. */
