@@ -17,9 +17,10 @@
 
 #include "master/import/master_import_internal.h"
 
-#define FLAT_SIBLINGS 4u /* a flat (recursive) page is worth trying for at least this many sibling directories */
-#define FLAT_NS       (2 * NS_PER_S) /* the timeout of the recursive page; each directory is then queried alone */
-#define LISTS_NS      (5 * NS_PER_S) /* how long a page that was fetched for a date may serve a listing */
+#define FLAT_SIBLINGS          4u /* a flat (recursive) page is worth trying for at least this many sibling directories */
+#define FLAT_SIBLINGS_UNSHARED 2u             /* the same, where no listing shares the LIST of a preview */
+#define FLAT_NS                (2 * NS_PER_S) /* the timeout of the recursive page; each directory is then queried alone */
+#define LISTS_NS               (5 * NS_PER_S) /* how long a page that was fetched for a date may serve a listing */
 
 struct dating;
 
@@ -236,13 +237,14 @@ static void dating_begin(struct dating *g)
     struct search *s = &g->flat;
     struct ufs *u;
     struct text tree = import_text(&g->searches[0].prefix);
+    const uint32_t enough = import_is_plain(g->lookup->of) ? FLAT_SIBLINGS : FLAT_SIBLINGS_UNSHARED;
     uint32_t lacking = 0;
     for (uint32_t i = 0; i < g->count; i++)
         lacking += !kept_page(g, import_text(&g->searches[i].prefix));
     tree.n = import_common_tree(tree, import_text(&g->searches[g->count - 1].prefix));
     s->of = g;
     if (open_store(g, &u) == 0)
-        s->page = lacking >= FLAT_SIBLINGS ? page_new(g, tree) : lacking && g->count == 1 ? earned_page(g) : NULL;
+        s->page = lacking >= enough ? page_new(g, tree) : lacking && g->count == 1 ? earned_page(g) : NULL;
     if (!s->page)
         return search_all(g);
     const struct text after = import_text(&s->page->after);

@@ -168,6 +168,18 @@ epoch() {
     through_gateway data/t/empty/ -I | grep -i '^last-modified: .* Sep 2020'
 }
 
+@test "the directories of a nested table in a writable attachment share the LISTs for their times" {
+    for key in t/{1..3}/{1..2}/{1..3}; do printf '%s/f\t{"time": 1600000%s}\n' "$key" "${key//[t\/]/}"; done >keys
+    inventory
+    attach --rw --param max_staleness=1h
+    c fs ls :/data
+    count_anew
+    c fs ls -l :/data/t :/data/t/{1..3} :/data/t/{1..3}/{1..2} :/data/t/{1..3}/{1..2}/{1..3} >/dev/null
+    [ "$(requests LIST)" -le $((28 + 1)) ] # one for each directory, and one for all times
+    mount_data
+    [ "$(stat -c %Y m/t/{1,2/1,2/2/1,3/1/2} | xargs)" = "1600000123 1600000213 1600000221 1600000312" ]
+}
+
 @test "one partition of a large table does not pay a HEAD for each other one" {
     printf '%s\n' t/{1000..2099}/f >keys
     inventory
