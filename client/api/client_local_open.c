@@ -351,16 +351,18 @@ static struct page_fetch *fetch_of(struct client_local_open *o, uint64_t inode)
 
 bool client_local_open_take(struct client_call *call)
 {
+    const enum curvine_op op = call->request->op;
+    return op == CURVINE_GETXATTR ? serve_record(call) : op == CURVINE_OPEN && open_here(call);
+}
+
+bool client_local_open_miss(struct client_call *call)
+{
     struct client_local_open *o = call->cv->local_open;
     const enum curvine_op op = call->request->op;
-    if (op == CURVINE_GETXATTR)
-        return serve_record(call);
     if (o && op == CURVINE_LOOKUP && may_lead_to_open(o, call))
         request_single(o, call);
     if (!o || op != CURVINE_OPEN || needs_handle(call->request))
         return false;
-    if (open_here(call))
-        return true;
     request_single(o, call);
     struct page_fetch *f = fetch_of(o, call->request->inode);
     if (f)

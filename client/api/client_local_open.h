@@ -31,8 +31,11 @@ struct client_local_find {
 };
 bool client_local_open_find(struct curvine *cv, const struct curvine_request *q, struct client_local_find *ret);
 bool client_local_open_light(struct client_call *call, const struct client_local_find *found);
-/* Tries to serve a call from the catalog, before it is sent. True: it was served, or waits for a catalog page. */
+/* Tries to serve a call from the catalog, before it is sent. True: it was served. */
 bool client_local_open_take(struct client_call *call);
+/* Call when no cache has served a call. It makes a lookup or an open request the catalog entry of its file. True: the
+ * call waits for a catalog page. */
+bool client_local_open_miss(struct client_call *call);
 /* Call when a call has succeeded at the leader. True: it is an OPEN that got no handle, so client_local_open_finish()
  * opens its file. */
 bool client_local_open_learn(const struct client_call *call, const struct rpc_frame *f);

@@ -68,7 +68,8 @@ static int take_response(struct client_call *call, int result, const struct rpc_
 
 static bool ends_without_leader(struct client_call *call)
 {
-    return client_local_open_take(call) || (call->request->op == CURVINE_OPEN && client_open_cache_take(call));
+    return client_local_open_take(call) || (call->request->op == CURVINE_OPEN && client_open_cache_take(call)) ||
+           client_local_open_miss(call);
 }
 
 static void note_truncation(struct curvine_file *f, uint64_t size)
