@@ -453,7 +453,8 @@ bool client_local_open_learn(const struct client_call *call, const struct rpc_fr
     struct client_local_open *o = call->cv->local_open;
     if (!o || (call->lead.type != MSG_open && call->lead.type != MSG_lookup))
         return false;
-    const bool has_single = put_response(o, call, f);
+    const bool has_handle = call->lead.type == MSG_open && call->request->handle; /* then the response has no entry */
+    const bool has_single = !has_handle && put_response(o, call, f);
     count_miss(o, call);
     return has_single && call->lead.type == MSG_open;
 }
