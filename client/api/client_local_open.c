@@ -351,16 +351,18 @@ static struct page_fetch *fetch_of(struct client_local_open *o, uint64_t inode)
 
 bool client_local_open_take(struct client_call *call)
 {
+    const enum curvine_op op = call->request->op;
+    return op == CURVINE_GETXATTR ? serve_record(call) : op == CURVINE_OPEN && open_here(call);
+}
+
+bool client_local_open_miss(struct client_call *call)
+{
     struct client_local_open *o = call->cv->local_open;
     const enum curvine_op op = call->request->op;
-    if (op == CURVINE_GETXATTR)
-        return serve_record(call);
     if (o && op == CURVINE_LOOKUP && may_lead_to_open(o, call))
         request_single(o, call);
     if (!o || op != CURVINE_OPEN || needs_handle(call->request))
         return false;
-    if (open_here(call))
-        return true;
     request_single(o, call);
     struct page_fetch *f = fetch_of(o, call->request->inode);
     if (f)
@@ -451,7 +453,8 @@ bool client_local_open_learn(const struct client_call *call, const struct rpc_fr
     struct client_local_open *o = call->cv->local_open;
     if (!o || (call->lead.type != MSG_open && call->lead.type != MSG_lookup))
         return false;
-    const bool has_single = put_response(o, call, f);
+    const bool has_handle = call->lead.type == MSG_open && call->request->handle; /* then the response has no entry */
+    const bool has_single = !has_handle && put_response(o, call, f);
     count_miss(o, call);
     return has_single && call->lead.type == MSG_open;
 }
