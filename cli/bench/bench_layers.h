@@ -15,6 +15,7 @@ struct bench_store {
     const char *key;
     uint32_t timeout_ms;   /* the timeout of each request */
     _Atomic uint64_t size; /* the object's size, after a stat */
+    bool written;          /* the store may have the object of the last upload, even if that failed */
     char message[400];     /* why the first request failed */
 };
 

@@ -130,11 +130,14 @@ int bench_store_upload(struct bench_store *s, uint64_t bytes, uint32_t parallel)
                               .parallel = parallel,
                               .patience_ms = s->timeout_ms}};
     u.call = (struct call){.what = UPLOAD, .upload = &u.up};
-    return run(&s->target, &u.call);
+    int r = run(&s->target, &u.call);
+    s->written = r == 0 || u.up.in_doubt;
+    return r;
 }
 
 int bench_store_delete(struct bench_store *s)
 {
+    s->written = false;
     return run(&s->target, &(struct call){.what = DELETE});
 }
 

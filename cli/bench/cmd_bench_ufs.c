@@ -190,12 +190,12 @@ static int measure_cluster(struct layers *l)
 
 static int measure_once(struct layers *l)
 {
-    int written = l->ours ? write_object(l) : 0, r = written;
+    int r = l->ours ? write_object(l) : 0;
     if (r == 0 && l->b.o.groups & STORE)
         r = measure_store(l);
     if (r == 0 && l->b.o.groups & OF_CLUSTER)
         r = measure_cluster(l);
-    if (l->ours && written == 0)
+    if (l->store.written)
         check_cleanup(l, bench_store_delete(&l->store), "delete the object ", l->store.key);
     return r;
 }

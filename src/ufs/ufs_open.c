@@ -151,6 +151,7 @@ int ufs_open(struct loop *loop, const char *uri, const struct ufs_param *params,
         return r;
     if (u->abilities & UFS_HAS_TREE) /* ufs_tree.h sorts the listings of such a store */
         u->abilities |= UFS_LISTS_SORTED;
+    snprintf(message, message_size, "%s", "");
     *ret = take(u);
     return 0;
 }

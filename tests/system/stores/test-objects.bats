@@ -95,3 +95,11 @@ start_attaching() {
     refused "a test object may be left (.curvine-upload-probe-" probe
     has AccessDenied
 }
+
+@test "cv bench ufs deletes its object after an upload without a response, and names the cause" {
+    proxy --method PUT --count 1000 --lose
+    run -4 cv bench ufs "$uri" --only store --size 1MiB --timeout 2s "${params[@]}"
+    grep -q '^PUT .*cv-bench-.* 200' s3.log
+    lacks "out of memory"
+    bucket_is_empty
+}
