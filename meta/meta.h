@@ -820,11 +820,10 @@ struct meta_stats {
     struct meta_state state;   /* the applied index, the digest and the totals */
     uint32_t level, level_max; /* feature levels: the committed one; the highest that we accept */
     uint64_t sessions, handles;
-    uint64_t tree_bytes, tree_budget, nodes, resident_directories, dentries;
+    uint64_t tree_bytes, tree_budget, nodes;
     uint64_t overlay_rows, delta_rows, delta_bytes;
-    uint64_t evicted, installed, prepare_again; /* counters since the node started */
-    uint64_t batch_last, batch_committed;
-    uint64_t forgotten; /* files forgotten since the start, because of the bound on names */
+    uint64_t prepare_again; /* how often requests went back to be prepared, since the start */
+    uint64_t forgotten;     /* files forgotten since the start, because of the bound on names */
 };
 void meta_stats(const struct meta *m, struct meta_stats *ret); /* [R] */
 

@@ -249,7 +249,7 @@ struct meta {
     uint64_t write_queue_positions; /* the last queue position that a waiting writer got */
     /* No delegation is granted until this time, because a request waits for all to end. */
     _Atomic uint64_t no_claims_until_ns;
-    uint64_t installed, prepare_again;
+    uint64_t prepare_again;
 
     struct {
         uint64_t since_ns, ids_from; /* the time and next_id of meta_await_replays() */

@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "master/db/master_flush.h"
@@ -51,8 +50,8 @@ struct master_store {
     rocksdb_readoptions_t *read_cached, *read_blocking, *read_persisted;
     rocksdb_writeoptions_t *write_options;
     _Atomic uint64_t applied, flushed; /* log indexes that are written, and durable; any thread may read them */
-    /* The writer's counters. Any thread reads them for metrics. */
-    _Atomic uint64_t writes, rows, flushes, write_ns, flush_ns;
+    /* The writer counts its flushes. Any thread reads the count for metrics. */
+    _Atomic uint64_t flushes;
 };
 
 /* ---- errors ----------------------------------------------------------------------------------------------------- */
@@ -607,22 +606,17 @@ static int take_write_error(const struct master_store *s, char **error)
 int master_store_write(struct master_store *s, struct master_batch *b, uint64_t applied)
 {
     assert(applied >= s->applied);
-    uint64_t began = clock_ns();
     char *error = NULL;
     rocksdb_write(s->db, s->write_options, inner_batch(b), &error);
     int r = take_write_error(s, &error);
     if (r < 0)
         return r;
     s->applied = applied;
-    s->writes++;
-    s->rows += (uint64_t)rocksdb_writebatch_count(inner_batch(b));
-    s->write_ns += clock_ns() - began;
     return 0;
 }
 
 int master_store_flush(struct master_store *s)
 {
-    uint64_t began = clock_ns();
     uint64_t flushed = 0;
 #ifdef CV_TEST_NO_FSYNC /* a build that must fail the power cut tests */
     int r = get_applied(s, s->read_blocking, &flushed);
@@ -642,7 +636,6 @@ int master_store_flush(struct master_store *s)
                          (unsigned long long)flushed, (unsigned long long)s->applied);
     atomic_store_explicit(&s->flushed, flushed, memory_order_release);
     s->flushes++;
-    s->flush_ns += clock_ns() - began;
     return 0;
 }
 
@@ -658,19 +651,12 @@ void master_store_tidy(struct master_store *s)
 void master_store_get_stats(struct master_store *s, struct master_store_stats *ret)
 {
     *ret = (struct master_store_stats){
-        .applied = s->applied,
         .flushed = s->flushed,
-        .writes = s->writes,
-        .rows = s->rows,
         .flushes = s->flushes,
-        .write_ns = s->write_ns,
-        .flush_ns = s->flush_ns,
         .cache_bytes = s->cache ? rocksdb_cache_get_usage(s->cache) : 0,
     };
     for (int i = 0; i < META_FAMILY_COUNT; i++) {
         uint64_t n = 0;
-        if (rocksdb_property_int_cf(s->db, s->families[i], "rocksdb.cur-size-all-mem-tables", &n) == 0)
-            ret->memtable_bytes += n;
         if (rocksdb_property_int_cf(s->db, s->families[i], "rocksdb.total-sst-files-size", &n) == 0)
             ret->file_bytes += n;
         for (int level = 0; level < 7; level++) {

@@ -127,9 +127,8 @@ void master_store_tidy(struct master_store *s);
 /* ---- for metrics ------------------------------------------------------------------------------------------------ */
 
 struct master_store_stats {
-    uint64_t applied, flushed;      /* the indexes that are written, and durable */
-    uint64_t writes, rows, flushes; /* counted since the database was opened */
-    uint64_t write_ns, flush_ns;    /* time spent in writes, and in flushes */
-    uint64_t cache_bytes, memtable_bytes, file_bytes, files;
+    uint64_t flushed; /* the index that is durable */
+    uint64_t flushes; /* counted since the database was opened */
+    uint64_t cache_bytes, file_bytes, files;
 };
 void master_store_get_stats(struct master_store *s, struct master_store_stats *ret);

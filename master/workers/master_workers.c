@@ -463,7 +463,6 @@ static void push_to_all(struct master_workers *w, struct rec_worker_drop d)
 {
     pthread_mutex_lock(&w->lock);
     master_drops_push(&w->drops, d);
-    w->drops_queued += w->count;
     pthread_mutex_unlock(&w->lock);
 }
 

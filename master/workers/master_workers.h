@@ -179,7 +179,7 @@ struct master_workers_stats {
     /* The workers that cannot read from a store which others can read; and those that cannot read a store which nobody
      * can. */
     uint32_t without_store, failing_reads;
-    uint64_t drops_waiting;            /* deletions that all workers together have yet to carry out */
-    uint64_t drops_queued, drops_lost; /* deletions since the start; lost: the queue was full */
+    uint64_t drops_waiting; /* deletions that all workers together have yet to carry out */
+    uint64_t drops_lost;    /* deletions that were lost since the start, because the queue was full */
 };
 void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct master_workers_stats *ret);

@@ -80,7 +80,7 @@ struct master_workers {
     struct store_successes successes;
     struct master_sweeps sweeps;
     struct master_drops drops;
-    uint64_t drops_queued, drops_lost;
+    uint64_t drops_lost;
     _Atomic bool to_store; /* some workers' rows are not stored; any thread may read this */
 };
 

@@ -152,7 +152,7 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
 {
     pthread_mutex_lock(&w->lock);
     workers_refresh(w, now_ns);
-    *ret = (struct master_workers_stats){.drops_queued = w->drops_queued};
+    *ret = (struct master_workers_stats){0};
     for (uint32_t i = 0; i < w->count; i++) {
         struct worker *k = w->list[i];
         w->drops_lost += master_drops_skip_lost(&w->drops, &k->drops);

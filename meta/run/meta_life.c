@@ -466,16 +466,10 @@ void meta_stats(const struct meta *m, struct meta_stats *ret)
         .tree_bytes = tree_bytes(&m->tree),
         .tree_budget = m->tree.budget,
         .nodes = m->tree.file_count + m->tree.directory_count,
-        .resident_directories = m->tree.directory_count,
-        .dentries = m->tree.name_count,
         .overlay_rows = m->overlay.count,
         .delta_rows = m->delta->table.count + (m->immutable ? m->immutable->table.count : 0),
         .delta_bytes = m->delta->bytes + (m->immutable ? m->immutable->bytes : 0),
-        .evicted = m->tree.evicted,
-        .installed = m->installed,
         .prepare_again = m->prepare_again,
-        .batch_last = m->open.number - (m->open.op_count ? 0 : 1),
-        .batch_committed = m->batch_committed,
         .forgotten = m->forgetting.files,
     };
 }

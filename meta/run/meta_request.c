@@ -313,7 +313,6 @@ static void install_inode(struct meta *m, struct text key, const struct meta_nee
         tree_put_node(&m->tree, id, false, (struct text){NULL, 0}, 0);
     else if (meta_inode_decode(id, value, &i) == 0)
         tree_put_node(&m->tree, id, S_ISDIR(i.mode), value, 0);
-    m->installed++;
 }
 
 static void install_name(struct meta *m, struct text key, const struct meta_need *n, struct text value)
@@ -327,7 +326,6 @@ static void install_name(struct meta *m, struct text key, const struct meta_need
     if (!n->absent && meta_dentry_decode(value, &d) < 0)
         return;
     tree_put_name(&m->tree, parent, name, hash, d.child, d.type);
-    m->installed++;
 }
 
 /* Caches all names of a directory, merged from the fetched rows and the changed rows in memory, and marks the directory
@@ -350,7 +348,6 @@ static void install_directory(struct meta *m, struct meta_request *q, uint64_t i
         r = meta_dentry_decode(value, &e);
         if (r == 0 && !tree_name(&m->tree, id, name, hash))
             tree_put_name(&m->tree, id, name, hash, e.child, e.type);
-        m->installed++;
     }
     if (r != -ENODATA)
         tree_set_complete(&m->tree, id, false);

@@ -252,7 +252,6 @@ static void name_free(struct tree *t, uint32_t handle)
         d->first = n->sibling_next;
     d->names--;
     index_remove(t, &t->names, handle);
-    t->name_count--;
     arena_free(&t->arena, handle);
 }
 
@@ -502,7 +501,6 @@ void tree_put_name(struct tree *t, uint64_t parent, struct text name, uint32_t h
         name_at(t, d->first)->sibling_previous = handle;
     d->first = handle;
     d->names++;
-    t->name_count++;
     index_insert(t, &t->names, hash, handle);
 }
 

@@ -75,7 +75,7 @@ struct tree {
     struct tree_index nodes, names;
     uint64_t budget;
     uint32_t hand; /* the slab that clock eviction visits next */
-    uint64_t file_count, directory_count, name_count, evicted;
+    uint64_t file_count, directory_count, evicted;
 };
 
 static inline uint64_t node_id(const struct node *n)

@@ -184,8 +184,8 @@ void loop_get_stats(const struct loop *loop, struct loop_stats *ret)
 {
     const struct loop_stats *s = &loop->stats;
 #define LOAD(field) .field = __atomic_load_n(&s->field, __ATOMIC_RELAXED)
-    *ret = (struct loop_stats){LOAD(iterations), LOAD(sleeps), LOAD(enters),  LOAD(ops),     LOAD(jobs),
-                               LOAD(timers),     LOAD(works),  LOAD(busy_ns), LOAD(inflight)};
+    *ret = (struct loop_stats){LOAD(iterations), LOAD(enters),  LOAD(jobs),    LOAD(timers),
+                               LOAD(works),      LOAD(busy_ns), LOAD(inflight)};
 #undef LOAD
     ret->wakes = atomic_load_explicit(&loop->wakes, memory_order_relaxed);
 }
@@ -335,7 +335,6 @@ void io_finish(struct loop *loop, struct io_op *op, int result)
     op->state = IO_STATE_IDLE;
     list_remove(&op->all);
     LOOP_COUNT(loop, inflight, -1u);
-    LOOP_COUNT(loop, ops, 1);
     if (op->kind == IO_RECV || op->kind == IO_RECVMSG)
         IO_RECEIVED();
     op->done(op, result);
@@ -382,7 +381,6 @@ static int iterate(struct loop *loop)
             timeout = 0;
     }
     LOOP_COUNT(loop, iterations, 1);
-    LOOP_COUNT(loop, sleeps, timeout > 0);
     LOOP_COUNT(loop, busy_ns, clock_ns() - loop->woke_ns);
     int r = loop->vtable->wait(loop, timeout);
     atomic_store_explicit(&loop->asleep, false, memory_order_relaxed);

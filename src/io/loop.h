@@ -90,9 +90,7 @@ uint64_t loop_now(const struct loop *loop);
 /* The counters of a loop. They are exact on the loop's thread, and approximate on any other. */
 struct loop_stats {
     uint64_t iterations;
-    uint64_t sleeps;   /* iterations that found nothing to do and slept */
     uint64_t enters;   /* system calls to submit or wait, and epoll's reads, writes and registrations */
-    uint64_t ops;      /* ops done */
     uint64_t jobs;     /* jobs run */
     uint64_t timers;   /* timers fired */
     uint64_t wakes;    /* system calls made by other threads to wake the loop */

@@ -156,9 +156,9 @@ struct block_store_status {
      * includes the part of the reserve that written data may take. Both are for display. They change with every other
      * program on the disk, so placement and eviction watermarks must not depend on them. */
     uint64_t usable_bytes, writable_bytes;
-    uint64_t resident_blocks, resident_files, open_files, memory_bytes;
-    uint64_t hits, misses, prepares; /* results of block_read_begin(): data found; data absent; state not in memory */
-    uint64_t filled_bytes, evicted_bytes, written_bytes, verified_bytes;
+    uint64_t resident_blocks, open_files, memory_bytes;
+    uint64_t hits; /* calls of block_read_begin() that found the data */
+    uint64_t filled_bytes, evicted_bytes, verified_bytes;
     uint64_t damaged_chunks, lost_blocks; /* found damaged since start; written blocks lost with the index */
     uint64_t file_opens, file_syncs;
     int failed; /* 0, or the error for which the directory accepts no new data */

@@ -279,11 +279,8 @@ int worker_volumes_export_left(struct worker_volumes *v, uint64_t after, uint64_
 void volume_add_counters(struct block_store_status *sum, const struct block_store_status *s)
 {
     sum->hits += s->hits;
-    sum->misses += s->misses;
-    sum->prepares += s->prepares;
     sum->filled_bytes += s->filled_bytes;
     sum->evicted_bytes += s->evicted_bytes;
-    sum->written_bytes += s->written_bytes;
     sum->verified_bytes += s->verified_bytes;
     sum->damaged_chunks += s->damaged_chunks;
     sum->file_opens += s->file_opens;
@@ -310,7 +307,6 @@ void worker_volumes_status(struct worker_volumes *v, struct block_store_status *
         ret->left_bytes += s.left_bytes;
         ret->warm_bytes += s.warm_bytes;
         ret->resident_blocks += s.resident_blocks;
-        ret->resident_files += s.resident_files;
         ret->open_files += s.open_files;
         ret->memory_bytes += s.memory_bytes;
         ret->lost_blocks += s.lost_blocks;

@@ -188,8 +188,6 @@ int block_read_begin(struct block_store *s, const struct block_key *key, uint32_
     bool doubted = r == 0 && ret->length && !is_still_good(s, ret->block, offset, ret->length, flags);
     r = doubted ? -CV_NOT_PREPARED : r;
     s->stats.hits += r == 0;
-    s->stats.misses += r == -ENODATA;
-    s->stats.prepares += r == -CV_NOT_PREPARED;
     pthread_mutex_unlock(&s->lock);
     if (doubted)
         block_read_end(s, ret);

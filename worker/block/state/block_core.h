@@ -103,7 +103,7 @@ struct block_store {
     struct pool file_pool;
     struct list open_files;
     uint32_t open_count;
-    uint64_t block_count, file_count;
+    uint64_t block_count;
     bool expects_absent;        /* the last block that was looked up had no row */
     struct list hot;            /* blocks that were read again twice: candidates for a faster tier */
     struct block_ghost *ghosts; /* recently evicted blocks; block_mask + 1 entries */

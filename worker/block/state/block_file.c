@@ -70,7 +70,6 @@ static void forget_if_unused(struct block_store *s, struct block_file *f)
     }
     f->hash_next = s->graveyard;
     s->graveyard = f;
-    s->file_count--;
 }
 
 void block_files_bury(struct block_store *s)
@@ -103,7 +102,6 @@ static struct block_file *new_file(struct block_store *s, enum block_file_type t
     struct block_file **at = bucket(s, type, key);
     f->hash_next = *at;
     *at = f;
-    s->file_count++;
     return f;
 }
 

@@ -450,7 +450,6 @@ void block_store_status(struct block_store *s, struct block_store_status *ret)
     if (block_loop_is_on(&s->loop))
         ret->warm_bytes = s->used - min(s->used, ret->usable_bytes / 100 * BLOCK_LOOP_COLD_PERCENT);
     ret->resident_blocks = s->block_count;
-    ret->resident_files = s->file_count;
     ret->open_files = s->open_count;
     ret->memory_bytes = pool_bytes(&s->block_pool) + pool_bytes(&s->file_pool) +
                         (s->block_mask + 1ull + s->file_mask + 1ull) * sizeof(void *) +

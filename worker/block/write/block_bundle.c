@@ -147,7 +147,6 @@ static void install(struct block_store *s, const struct entry *e)
     b->doubt = b->damaged = 0;
     block_attach(s, b, next->file);
     block_await_round(s, b);
-    s->stats.written_bytes += b->length;
 }
 
 /* Returns whether a new bundle entry may replace the block: it is absent, or has only older packed content, which the

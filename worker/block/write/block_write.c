@@ -81,7 +81,6 @@ static int end_write(struct block_store *s, const struct block_write *w, int res
         pthread_cond_broadcast(&s->changed);
     if (result >= 0) {
         b->unsaved |= b->in_file < w->offset + w->length;
-        s->stats.written_bytes += w->length;
         block_flow_note(s, w->file, w->fd_offset, w->length);
     }
     block_file_unuse_locked(s, w->file);
