@@ -150,7 +150,7 @@ lasts() { # CLOUD KIND...
     team mount update :/t/a --param endpoint="$endpoint/" --param sas_token="$sas"
 }
 
-@test "Google: keys of another kind do not change the API unasked" {
+@test "Google: keys of another kind change the API only on request" {
     cloud gs
     files
     identity_of google-key

@@ -40,7 +40,7 @@ free_and_load() { # PATH
     done >/dev/null
 }
 
-@test "cv-bytes tells a wrong byte, and whose it is" {
+@test "cv-bytes reports a wrong byte, and the file that it belongs to" {
     make_tree tree 2 100000
     LOAD_SECONDS=0.1 read_tree tree 2 100000
     dd if=tree/d0/f1 of=tree/d0/f0 bs=1 skip=160 seek=80 count=40 conv=notrunc status=none
@@ -69,7 +69,7 @@ free_and_load() { # PATH
     load_clean
 }
 
-@test "files written, cut, mapped, linked and deleted while others make room" {
+@test "files written, truncated, mapped, linked and deleted while others are evicted" {
     make_tree tree 600 400000
     load_begin 128MiB
     c mount "file://$PWD/tree" :/tree

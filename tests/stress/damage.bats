@@ -79,7 +79,7 @@ flip_index() { flip $(find "$CLUSTER/worker/index" -name '*.sst' -o -name '*.log
     grep -q damaged "$CLUSTER/log/worker.log"
 }
 
-@test "a full disk is told to who writes, and to nobody who reads" {
+@test "a full disk gives writers an error, and readers none" {
     head -c $((300 << 20)) /dev/urandom >ufs/large
     sum=$(sha256sum <ufs/large)
     cluster_up --capacity 256MiB

@@ -60,7 +60,7 @@ up_again() {
     fi
 }
 
-@test "the disk of the leader's journal fills up: another leads, it comes back with room" {
+@test "the disk of the leader's journal fills up: another leads, it comes back when it has space" {
     small_disks journal
     wired_format
     wired_start 1 2 3
@@ -81,7 +81,7 @@ up_again() {
     load_end
 }
 
-@test "the disk of a follower's journal fills up: nobody notices, it comes back with room" {
+@test "the disk of a follower's journal fills up: nobody notices, it comes back when it has space" {
     small_disks journal
     wired_format
     wired_start 1 2 3
@@ -127,7 +127,7 @@ cv_at() {
     cv-wire "$WIRE" exec "$CLIENTS" cv -c "$NODES/n1/node.yaml" "$@"
 }
 
-@test "the disk of the leader's master fills up: another leads, it comes back with room" {
+@test "the disk of the leader's master fills up: another leads, it comes back when it has space" {
     small_disks master
     wired_format
     wired_start 1 2 3
@@ -148,7 +148,7 @@ cv_at() {
     load_end
 }
 
-@test "masters run out of room by turns: leadership goes on once for each, not to and fro" {
+@test "masters run out of space one after another: the leader changes once for each, not back and forth" {
     small_disks master
     wired_format
     wired_start 1 2 3
@@ -224,7 +224,7 @@ refuses_new() {
     grep -q ENOSPC refused
 }
 
-@test "the disk of a follower's master fills up: nobody notices but who looks, it comes back with room" {
+@test "the disk of a follower's master fills up: only cluster status shows it, and the master comes back when it has space" {
     small_disks master
     wired_format
     wired_start 1 2 3

@@ -64,7 +64,7 @@ by_turns() {
     load_end
 }
 
-@test "SIGSTOP of whoever leads: clients notice nothing, and what it had not told anybody counts for nothing" {
+@test "SIGSTOP of whoever leads: clients notice nothing, and what it had not acknowledged does not count" {
     cluster_up --masters 3
     load_begin
     for ((round = 0; round < (FAILOVERS + 2) / 3; round++)); do
@@ -78,7 +78,7 @@ by_turns() {
     load_end
 }
 
-@test "whoever leads is told to stop: it hands over first" {
+@test "SIGTERM to whoever leads: it hands over first" {
     cluster_up --masters 3
     load_begin
     for ((round = 0; round < (FAILOVERS + 2) / 3; round++)); do
@@ -97,7 +97,7 @@ newest_table() { # MASTER
     find "$CLUSTER/$1" -name '*.sst' -printf '%f\n' | awk '$0 + 0 > most { most = $0 + 0 } END { print most + 0 }'
 }
 
-@test "a master that is told to stop writes its database once, however fast the others go on" {
+@test "a master that gets SIGTERM writes its database once, however fast the others go on" {
     cluster_up --masters 3
     load_begin
     for name in master master-2 master-3; do

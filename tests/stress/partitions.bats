@@ -61,7 +61,7 @@ watch_calm() {
     load_end
 }
 
-@test "clients that reach only a leader that was cut off are told nothing, and go on when it is healed" {
+@test "clients that reach only a leader that was cut off get no response, and go on when it is healed" {
     load_begin 100 $CAPTIVE 16 10
     for ((round = 0; round < CUTS; round++)); do
         old=$(answer_of 20 leader)
@@ -91,7 +91,7 @@ watch_calm() {
     load_end
 }
 
-@test "one way: a leader that nobody hears, and one that hears nobody" {
+@test "one way: a leader that cannot send, and one that cannot receive" {
     for ((round = 0; round < CUTS; round++)); do
         old=$(answer_of 20 leader)
         read -r a b < <(others "$old")
@@ -108,7 +108,7 @@ watch_calm() {
     load_end
 }
 
-@test "one way: a follower that nobody hears, and one that hears nobody, move nobody" {
+@test "one way: a follower that cannot send, and one that cannot receive, change neither leader nor term" {
     for ((round = 0; round < (CUTS + 2) / 3; round++)); do
         old=$(answer_of 20 leader)
         before="$old $(term)"
@@ -157,7 +157,7 @@ watch_calm() {
 
 # For long enough that TCP, which waits twice as long each time it tries again (after 6.2 s, 12.6 s, 25.4 s), would be silent
 # for nearly as long once more.
-@test "nobody hears anybody for a while, then all do: service is back in a second or two" {
+@test "all links fail for a while, then heal: service is back in a second or two" {
     for who in clients nodes both; do
         case $who in
         clients) rules="cut $CLIENTS all" ;;
@@ -191,7 +191,7 @@ some_rules() {
     echo "$rules"
 }
 
-@test "random cuts, one after the other" {
+@test "random partitions, one after the other" {
     echo "# SEED=$SEED" >&3
     RANDOM=$SEED
     before=$(term)

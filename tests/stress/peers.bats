@@ -5,7 +5,7 @@
 load ../system/lib
 load ../system/peers
 
-@test "all killed at once come back with all they told" {
+@test "all killed at once come back with all that they reported as committed" {
     found_cluster 3
     start_all
     propose_all --window 32 --rate 400
@@ -71,7 +71,7 @@ load ../system/peers
     hold_against_oracle
 }
 
-@test "a voter whose disk fills up stops; the others go on, and it comes back with room" {
+@test "a voter whose disk fills up stops; the others go on, and it comes back when it has space" {
     [ "$(id -u)" = 0 ] || skip "needs root: a small file system"
     found_cluster 3
     mkdir small

@@ -76,7 +76,7 @@ check_all() {
     refused ENOSPC put more small
 }
 
-@test "a storm of resets, 503s, cut, lost and doubled answers" {
+@test "a storm of resets, 503s, truncated, lost and duplicated responses" {
     port=$(free_port)
     start proxy "$CV_ROOT/tests/s3/fault-proxy" --listen "$port" --to "$ONE" --storm "${SEED:-1}"
     at "127.0.0.1:$port"

@@ -41,12 +41,12 @@ zarr.open_group("m/zarr", mode="w").create_array("group/x", shape=(1,), dtype="i
     git -C "$s3_data/data/clone" fsck
 }
 
-@test "random calls get the answers of versitygw" {
+@test "random calls get the responses of versitygw" {
     s3_xattrs=1 s3_start data plain
     differential
 }
 
-@test "random calls get the answers of MinIO" {
+@test "random calls get the responses of MinIO" {
     minio_start data plain
     differential minio
 }

@@ -39,7 +39,7 @@ cv() { in_fips_mode command cv "$@"; }
     done
 }
 
-@test "a cluster with TLS seals the keys of a bucket, and uploads to it" {
+@test "a cluster with TLS encrypts the keys of a bucket, and uploads to it" {
     s3_start data
     up
     c auth close --tls

@@ -117,7 +117,7 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
     [ "$(ask '.. | strings | fromjson? | objects | .Guard // empty | .spec.tolerations')" = '[{"effect":"NoExecute","operator":"Exists"}]' ]
 }
 
-@test "the hook is told where workers will keep data, and may see the nodes" {
+@test "the hook learns where workers will keep data, and may see the nodes" {
     render --set-json 'workers.tiers=[{"tier":"SSD","path":"/a"}]' --set workers.nodeSelector.pool=x
     [ "$(ask '[.. | strings | fromjson? | objects | select(.Wiper).Workers][0].affinity')" = "$(ask "$WORKER.affinity")" ]
     [ "$(ask '[.. | strings | fromjson? | objects | select(.Wiper).Workers][0] | del(.affinity)')" = \

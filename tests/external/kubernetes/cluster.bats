@@ -248,7 +248,7 @@ teardown() {
     kubectl delete pod again one
 }
 
-@test "a cluster that does not answer shows on claim and pod, and refuses an upgrade" {
+@test "a cluster that does not respond shows on claim and pod, and refuses an upgrade" {
     k scale statefulset curvine-master --replicas=0
     until_ok prints '' pod_of master
     claim late curvine

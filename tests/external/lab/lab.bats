@@ -36,7 +36,7 @@ nothing_left() {
     [ -z "$(find /sys/fs/cgroup -maxdepth 2 -name "${cgroup##*/}")" ] || { echo "cgroup: $cgroup"; return 1; }
 }
 
-@test "cut, paused and without power a host does not answer, afterwards it does; its files stay" {
+@test "a host does not respond while it is disconnected, paused or without power, and does afterwards; its files stay" {
     lab_up one="$LAB_RELEASE" two="$LAB_RELEASE"
     answers() { lab_run one bash -c "exec 3<> /dev/tcp/$(lab_ip two)/7 && echo kept >&3 && read -t 2 -r line <&3 && [ \$line = kept ]"; }
     lab_sh two 'printf "[Socket]\nListenStream=7\nAccept=yes\n[Install]\nWantedBy=sockets.target\n" > /etc/systemd/system/echo.socket

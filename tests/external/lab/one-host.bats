@@ -22,7 +22,7 @@ host_files() {
 
 active() { [ "$(lab_run host systemctl is-active "$1")" = active ]; }
 
-@test "apt installs the packages with what they ask for, and starts nothing" {
+@test "apt installs the packages with their dependencies, and starts nothing" {
     host_files > "$BATS_FILE_TMPDIR/before"
     lab_packages host
     run -0 lab_type host "$(lab_doc 'One host: three commands' 1 's|^|cd packages; |')"
@@ -93,7 +93,7 @@ active() { [ "$(lab_run host systemctl is-active "$1")" = active ]; }
     [ "$(lab_s3_gets)" = "$(cat "$BATS_FILE_TMPDIR/gets")" ]
 }
 
-@test "mounted by a mount unit, by a service, when somebody looks, and read-only" {
+@test "mounted by a mount unit, by a service, on first access, and read-only" {
     lab_run host cv fs mkdir :/own
     lab_sh host 'cat > /etc/systemd/system/mnt-own.mount' <<< "$(lab_doc Mounts 1)"
     lab_type host "$(lab_doc Mounts 2)"

@@ -96,7 +96,7 @@ journal_has() { lab_run host journalctl -q --no-pager -u "$1" "${@:3}" | grep -F
     lab_sh host 'rm -r /etc/systemd/system/cv-*.service.d; systemctl daemon-reload'
 }
 
-@test "a reload applies what is live; one with a mistake is refused with the line, and the daemon goes on" {
+@test "a reload applies the dynamic options; one with a mistake is refused with the line, and the daemon goes on" {
     lab_sh host 'cp /etc/curvine/curvine.yaml good; sed -i "s/^log:.*/&\n  level: debug/" /etc/curvine/curvine.yaml'
     pid=$(state cv-master MainPID)
     lab_run host systemctl reload cv-master

@@ -59,7 +59,7 @@ counts_lines() {
     for folder in "$built"/obj/*; do grep -x "cargo::rerun-if-changed=.*/${folder##*/}" "$built/../output"; done
 }
 
-@test "the store reads s3:// through the cache, and from the bucket while no worker answers" {
+@test "the store reads s3:// through the cache, and from the bucket while no worker responds" {
     cv umount -y :/data
     XDG_CACHE_HOME=$PWD S3_PARAMS=${s3_params[*]} cached_test
 }

@@ -35,7 +35,7 @@ cut_and_look() { # BIN N
     done
 }
 
-@test "power cut: nothing told committed is lost, and the journal ends by itself when its disk fails" {
+@test "power cut: nothing reported as committed is lost, and the journal ends by itself when its disk fails" {
     need_power
     power_disk disk
     cv-journal format -d disk/j --cluster $CLUSTER --single

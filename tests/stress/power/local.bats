@@ -55,13 +55,13 @@ cut_and_look() { # BIN N
     "$1/cv" local down --dir "$cluster"
 }
 
-@test "power cut of a whole cluster: every answered operation is there, once" {
+@test "power cut of a whole cluster: every acknowledged operation is there, once" {
     need_power
     power_disk disk
     cut_and_look "$CV_BIN" "$CUTS"
 }
 
-@test "power cut of three masters and their journals at once: every answered operation is there, once" {
+@test "power cut of three masters and their journals at once: every acknowledged operation is there, once" {
     need_power
     power_disk disk 4G
     masters=3

@@ -69,7 +69,7 @@ cut_and_look() { # BIN N
     done
 }
 
-@test "power cut: every answered operation is there, once" {
+@test "power cut: every acknowledged operation is there, once" {
     need_power
     power_disk disk
     configure

@@ -34,7 +34,7 @@ load ../../system/peers
     hold_against_oracle
 }
 
-@test "power of all three fails: what was told is there" {
+@test "power of all three fails: what was reported as committed is there" {
     need_power
     found_cluster 3
     power_disk disk

@@ -10,7 +10,7 @@ certificate() { # NAME: NAME.pem with its key in it
         >"$1.pem" 2>/dev/null
 }
 
-@test "the HTTP port speaks TLS 1.3 when asked to, and takes up a new certificate" {
+@test "the HTTP port speaks TLS 1.3 with http_tls, and takes up a new certificate" {
     found 1 --closed
     port=$(free_port)
     page() { curl -fsS --cacert "$1.pem" "${@:2}" "https://127.0.0.1:$port/metrics" | grep -q '^curvine_worker'; }

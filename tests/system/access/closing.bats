@@ -168,7 +168,7 @@ sign() { # NAME DAYS ADDRESS
     until_ok 20 cvc health
 }
 
-@test "the keys of buckets are sealed in a closed cluster, in its backups and in jobs" {
+@test "the keys of buckets are encrypted in a closed cluster, in its backups and in jobs" {
     found 1 --closed
     s3_start data copies
     echo content >one
@@ -207,7 +207,7 @@ sign() { # NAME DAYS ADDRESS
     until_ok 20 cvc sync :/data
 }
 
-@test "closing seals the keys of buckets that were attached before" {
+@test "closing encrypts the keys of buckets that were attached before" {
     found 1
     s3_start data
     s3_put data one client.yaml

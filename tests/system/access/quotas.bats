@@ -8,7 +8,7 @@ MIB=1048576
 quota() { c quota get "$1" --json | jq -e ".$2"; }
 uses() { [ "$(quota "$1" "$2_used")" = "$3" ]; }
 
-@test "the write that does not fit gets EDQUOT, nothing that was answered is lost, and df shows the quota" {
+@test "the write that does not fit gets EDQUOT, nothing that was acknowledged is lost, and df shows the quota" {
     up
     host a
     c fs mkdir -p :/vol/sub

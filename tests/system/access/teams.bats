@@ -76,7 +76,7 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     until_ok 20 running 2
 }
 
-@test "it pins half of what the others have left, however often it asks" {
+@test "it pins half of what the others have left, however often it tries" {
     local_cluster
     mkdir -p store/{a/deep,b}
     truncate -s 40M store/{a/deep,b}/{1..3}
@@ -125,7 +125,7 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     [ "$(team fs cat :/lake/sets/train/f)" = new ]
 }
 
-@test "removed files count while they are open; a TTL spares quotas, keys, uploads and open files" {
+@test "removed files count while they are open; a TTL keeps quotas, keys, uploads and open files" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     local_cluster
     c mount --mode scratch :/tmp

@@ -47,7 +47,7 @@ for step in "before", "after":
     signal_mount KILL "${started[m]}" # or its daemon tries to close the file until its deadline
 }
 
-@test "cv of 0.5 works although its host has heard of an incarnation of the old cluster" {
+@test "cv of 0.5 works although its host has recorded an incarnation of the old cluster" {
     up --capacity 256MiB
     echo "$(c cluster status --json | jq -r .cluster) 2" >heard
     restore_at_same_address

@@ -43,7 +43,7 @@ no_leftovers() {
     [ -z "$output" ]
 }
 
-@test "what is written and nowhere else is told: node list and cluster status say how much" {
+@test "what is written and nowhere else is reported: node list and cluster status say how much" {
     dirty() {
         c node list -o json | jq '[.[] | select(.role == "worker") | .dirty] | add'
     }
@@ -116,7 +116,7 @@ backing_files() { find "$CLUSTER/worker/files" -type f | wc -l; }
     c fs rm -r :/many
 }
 
-@test "cat, head and tail show what was asked for" {
+@test "cat, head and tail show the requested part" {
     seq 100000 > numbers
     c fs put numbers :/numbers
     c fs cat :/numbers | cmp - numbers

@@ -135,7 +135,7 @@ fits_80_columns() { ! awk 'length > 80 { print "too wide: " $0 }' <<<"$output" |
     run -1 grep -q $'\033' plain
 }
 
-@test "cv(1) tells of every command, and daemons and curvine.yaml have pages" {
+@test "cv(1) describes every command, and daemons and curvine.yaml have pages" {
     cv help --man > cv.1
     [ "$(cv help -o json | jq length)" = "$(grep -c '^\.B cv ' cv.1)" ]
     cv config sample --man | grep -q '^\.B masters'

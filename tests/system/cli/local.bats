@@ -263,7 +263,7 @@ teardown_file() {
     c fs rm -r :/dir
 }
 
-@test "a stopped cluster answers at once, with the command that starts it" {
+@test "commands fail at once on a stopped cluster, and name the command that starts it" {
     cv local down --dir "$CLUSTER"
     for command in "fs ls" "cluster status" "load :/" "raft status" "umount -y :/x"; do
         run -4 timeout $((20 * ${CV_PATIENCE:-1})) cv --dir "$CLUSTER" --timeout 1h $command

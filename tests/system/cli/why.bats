@@ -118,7 +118,7 @@ elsewhere() {
     [ "$(jq -r '[.slowest, .cached, .reads[0].from] | join(" ")' <<<"$output")" = "network 5242880 network" ]
 }
 
-@test "blocks of a worker that does not answer are fetched by the next one" {
+@test "blocks of a worker that does not respond are fetched by the next one" {
     truncate -s 2G src/big
     sed "s|dirs: .*|dirs: [\"[SSD:1GiB]$WORK/two\"]\n  socket: $WORK/two.sock|; s/http_port: .*/http_port: 0/" c/curvine.yaml > two.yaml
     cv-worker --config two.yaml format --cluster "$(cat c/cluster-id)" > two.id
@@ -136,7 +136,7 @@ elsewhere() {
     rm src/big
 }
 
-@test "of a directory as much is looked at as can be in a moment" {
+@test "of a large directory only the first 1000 names are checked" {
     mkdir -p src/many/below
     echo 1 > src/many/below/a
     head -c 1M src/large > src/many/b
@@ -153,7 +153,7 @@ elsewhere() {
     has "load -r --check :/s/many"
 }
 
-@test "a path that does not exist, and a store that does not answer" {
+@test "a path that does not exist, and a store that does not respond" {
     c fs ls :/s
     echo new > src/new
     run -1 c why :/s/new/below

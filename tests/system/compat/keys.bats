@@ -4,7 +4,7 @@
 load ../lib
 load ../../compat/cluster
 
-@test "a closed cluster of feature level 7 opens with its keys, jobs and sealed parameters" {
+@test "a closed cluster of feature level 7 opens with its keys, jobs and encrypted parameters" {
     needs_root "its files are root's"
     command -v xz >/dev/null || skip "needs xz"
     cd "$BATS_TEST_TMPDIR"

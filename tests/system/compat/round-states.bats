@@ -42,7 +42,7 @@ drains() { # STATE NUMBER
     c fsck --bucket
 }
 
-@test "before the cut" { drains idle 0; }
-@test "during the cut" { drains cutting 1; }
+@test "before the cutoff" { drains idle 0; }
+@test "during the cutoff" { drains cutting 1; }
 @test "while it sends" { drains sending 2; }
 @test "while it ends" { drains ending 3; }

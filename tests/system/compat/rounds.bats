@@ -77,7 +77,7 @@ entry_flags() { # NAME...
     [[ $output != *$order* ]]
 }
 
-@test "level 14: a checkpoint ends its detour, and a frozen file has its ctime" { # tests/compat/make-level14
+@test "level 14: a checkpoint leaves its temporary prefix, and a frozen file has its ctime" { # tests/compat/make-level14
     needs_root "the stored files are root's"
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/level14.tar.xz"
     mkdir bucket

@@ -24,7 +24,7 @@ has_caching_sessions() { # COUNT
     has_caching_sessions 2
 }
 
-@test "the saved list of attachments routes URLs while no master answers" {
+@test "the saved list of attachments routes URLs while no master responds" {
     [ "$(routes)" = "store store store" ]
     unpack
     [ "$(routes)" = "cache /bucket/a path /back/a store" ]

@@ -74,7 +74,7 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
     until_ok 20 uses_bytes 0
 }
 
-@test "a stored row shows that a file without checksums was cut" {
+@test "a stored row shows that a file without checksums was truncated" {
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/reach.tar.xz"
     truncate -s 1M worker/written/*
     config
@@ -107,7 +107,7 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
     done
 }
 
-@test "a stored padded file that was cut is damaged" {
+@test "a stored padded file that was truncated is damaged" {
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/padded.tar.xz"
     truncate -s 1M worker/written/*
     config

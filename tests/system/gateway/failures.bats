@@ -29,7 +29,7 @@ multipart_in_store() { # OPTION...
     cases leader_dies "$(pid_of "master${node%-1}")" "$(pid_of "journal${node%-1}")"
 }
 
-@test "where masters answer early, a change of leader fails every request of the key that was under way" {
+@test "where masters acknowledge early, a change of leader fails every request of the key that was under way" {
     up --masters 3
     c mount --mode scratch --ack-mode applied :/b
     node=-$(answer_of 20 leading_master)

@@ -31,7 +31,7 @@ load ../gateway
     cases punched "$CLUSTER/worker"
 }
 
-@test "a slow client gets no zeros when a cached object is cut" {
+@test "a slow client gets no zeros when a cached object is truncated" {
     up
     mkdir store
     cases cached_cut store "$CLUSTER/worker"

@@ -31,7 +31,7 @@ check() { # CASE OPTION...
     CV_TOOLS=$CV_TOOLS CURVINE_CONFIG=$CLUSTER/curvine.yaml attached unsent_headers
 }
 
-@test "while the bucket cannot tell the headers, cached bytes are served but not copied" {
+@test "while the bucket refuses requests for the headers, cached bytes are served but not copied" {
     s3_start data
     echo old | s3_put data f -
     attach --mode fs

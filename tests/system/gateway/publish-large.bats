@@ -56,11 +56,11 @@ crowds_cache() { # OPTION...
     c fsck
 }
 
-@test "with --rw, waiting uploads make room for other parts" {
+@test "with --rw, waiting uploads make space for other parts" {
     crowds_cache --rw
 }
 
-@test "in mode fs, waiting uploads make room for other parts" {
+@test "in mode fs, waiting uploads make space for other parts" {
     crowds_cache --mode fs
 }
 
@@ -131,7 +131,7 @@ each_file_is_somewhere() {
     attached flat_classes
 }
 
-@test "with --rw, a user's flat listing looks only at markers, and shows no private directory" {
+@test "with --rw, a user's flat listing checks only markers, and shows no private directory" {
     s3_xattrs=1 s3_start data
     s3_proxy --count 0 --status 503
     attach --rw --param prefetch=no --param max_staleness=1h --param order=sorted

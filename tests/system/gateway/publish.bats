@@ -33,7 +33,7 @@ setup_file() {
     attached much_metadata
 }
 
-@test "a commit whose answer is lost succeeds" {
+@test "a commit whose response is lost succeeds" {
     s3_start data
     s3_proxy --method PUT --path commit --lose
     attach --rw

@@ -82,7 +82,7 @@ rights_cross() {
 }
 
 # bats test_tags=long
-@test "they cross in mode fs, which works on while the link is cut" {
+@test "they cross in mode fs, which works on while the link is down" {
     scratch
     two_regions --mode fs --param fence=1s
     rights_cross

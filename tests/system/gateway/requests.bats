@@ -40,7 +40,7 @@ bucket() {
     cases expiry
 }
 
-@test "an object tells the checksums of its parts, and takes the ACL private" {
+@test "an object returns the checksums of its parts, and takes the ACL private" {
     bucket
     cases sums_of_parts
     cases private_acl
@@ -78,7 +78,7 @@ bucket() {
     TOKEN=$(c auth token local-s3) AWS_ENDPOINT_URL=${AWS_ENDPOINT_URL/http/https} AWS_CA_BUNDLE=cert.pem cases webhdfs
 }
 
-@test "a new leader answers no change until the gateway has dropped its cached names" {
+@test "a new leader acknowledges no change until the gateway has dropped its cached names" {
     printf 'master:\n  lease_ms: 20s\n' >timers.yaml
     export CV_TEST_DEFAULTS=$PWD/timers.yaml
     up

@@ -33,7 +33,7 @@ up_with_first() {
 }
 
 # bats test_tags=long
-@test "a new certificate cuts no transfer and ends the warning, and broken files leave the old one" {
+@test "a new certificate interrupts no transfer and ends the warning, and broken files leave the old one" {
     up
     c fs mkdir :/b
     up_with_first

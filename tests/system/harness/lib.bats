@@ -22,7 +22,7 @@ load ../lib
     alive server
 }
 
-@test "until_ok waits for success and tells what was there when it gives up" {
+@test "until_ok waits for success and prints the last output when it gives up" {
     (sleep 0.3; touch it) 3>&- &
     until_ok 10 test -e it
     run -1 until_ok 1 bash -c 'echo so far; false'
@@ -40,7 +40,7 @@ load ../lib
     [ "$(sort -u ports? | wc -l)" = 100 ]
 }
 
-@test "answer_of prints the answer of the try that succeeded" {
+@test "answer_of prints the output of the try that succeeded" {
     only_second() { echo >>tries && wc -l <tries | tee /dev/stderr | grep -x 2; }
     [ "$(answer_of 10 only_second)" = 2 ]
 }

@@ -21,7 +21,7 @@ passed() {
 }
 
 # bats test_tags=long
-@test "the wire passes, cuts one way and both, loses, doubles, delays and reorders as it is told" {
+@test "the wire passes, drops one way and both, loses, duplicates, delays and reorders on command" {
     wire_up 3 --seed 7
     start echo "$CV_TOOLS/cv-wire" "$WIRE" exec 2 "$CV_ROOT/tests/support/tools/udp-probe" echo 10.77.0.2
     until_ok 5 grep -q ready echo.log

@@ -242,7 +242,7 @@ hung_node_has() { # CODE PROBLEM ACTION
     healthy
 }
 
-@test "the leader tells of a journal-only voter whose disk hangs" {
+@test "the leader reports a journal-only voter whose disk hangs" {
     local n peers=
     make_nodes 3
     for n in 1 2 3; do peers+=${peers:+,}127.0.0.1:${jport[$n]}/${mport[$n]}; done

@@ -9,7 +9,7 @@ teardown() {
     end_started
 }
 
-@test "a healthy cluster: each check answers, and nothing is to mend" {
+@test "a healthy cluster: each check gives a result, and nothing is to mend" {
     cluster_start --capacity 1GiB
     run -0 answer_of 10 c doctor limits config ports masters versions # one answer that takes 100 ms is a warning
     has "c/curvine.yaml is valid"

@@ -135,7 +135,7 @@ END
     diff -r src store
 }
 
-@test "cached data that is wrong is dropped; files with lost data are deleted only when asked" {
+@test "cached data that is wrong is dropped; files with lost data are deleted only on request" {
     up
     mkdir src
     for f in src/{corrupt,differs,changed,fine}; do head -c 2500000 /dev/urandom >"$f"; done

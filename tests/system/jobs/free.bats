@@ -38,7 +38,7 @@ load ../inventory
     run -1 c fs du --cached :/data/g/none
 }
 
-@test "cv free --names asks no store, spares open and pinned files, and hides nothing" {
+@test "cv free --names sends the store no request, keeps open and pinned files, and hides nothing" {
     { seq -f d/%04g 1200; echo d/e/f; echo unseen/f; } >keys
     inventory
     attach --param max_staleness=never

@@ -104,7 +104,7 @@ attach() {
     c verify -r :/d
 }
 
-@test "pinned files outlast free and a load that overflows the cache; pins leave room" {
+@test "pinned files outlast free and a load that overflows the cache; pins leave space" {
     CAPACITY=64MiB attach
     mkdir src/more
     for i in $(seq 10); do truncate -s 8M src/more/$i; done

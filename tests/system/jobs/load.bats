@@ -30,7 +30,7 @@ make_source() {
     source_bytes=$(find src -type f -printf '%s\n' | awk '{n += $1} END {print n}')
 }
 
-@test "load fetches each byte once, check counts exactly, free makes room, a second load does nothing" {
+@test "load fetches each byte once, check counts exactly, free evicts, a second load does nothing" {
     make_source
     c mount "file://$PWD/src" :/one
     [ "$(cached :/one)" = "53 1 $source_bytes 0" ]
@@ -215,7 +215,7 @@ refused() {
     c umount -y :/many
 }
 
-@test "cache refuses writes; scratch and fs keep what is written, also when asked to free it" {
+@test "cache refuses writes; scratch and fs keep what is written, also after cv free" {
     local mode
     mkdir src
     echo theirs >src/old

@@ -33,11 +33,11 @@ each() {
     CV_LOOP=epoll each fork 3
 }
 
-@test "a reader of one state fails after an overwrite or a cut, but not after an append or a rename" {
+@test "a reader of one state fails after an overwrite or a truncation, but not after an append or a rename" {
     each one-state 0 3
 }
 
-@test "cv fs cat fails if the file is cut while it reads" {
+@test "cv fs cat fails if the file is truncated while it reads" {
     head -c 20M /dev/urandom >big
     c fs put big :/cut
     { c fs cat :/cut 2>said || true; } | { head -c 1 && c fs truncate --size 1 :/cut && cat; } >/dev/null
@@ -85,7 +85,7 @@ each() {
     each callers 0 1 7
 }
 
-@test "cached names spare the master and show every change" {
+@test "cached names save requests to the master, and show every change" {
     each cache 1 7
 }
 
@@ -114,7 +114,7 @@ each() {
     each condition 0
 }
 
-@test "a removal on a condition spares a file that has changed" {
+@test "a removal on a condition keeps a file that has changed" {
     each remove-same 0 7
 }
 

@@ -123,7 +123,7 @@ daemons() {
         "$(cv --config curvine.yaml cluster status -o json | jq -r '[.open_to_everybody[] | sub(" .*:"; " ")] | join(" ")')"
 }
 
-@test "a new cluster of one host listens on the loopback until it is told otherwise; cluster status names what is open" {
+@test "a new cluster of one host listens on the loopback until --listen changes that; cluster status names what is open" {
     needs_root "a network of its own"
     printf '%s\n' "cluster:" "  run_dir: $PWD" "journal:" "  dir: $PWD/journal" "master:" "  dir: $PWD/master" "worker:" \
         "  dirs: ['[SSD:300MiB]$PWD/worker']" "  reserve_bytes: 1MiB" > curvine.yaml

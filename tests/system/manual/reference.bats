@@ -48,7 +48,7 @@ END
     [ -s asked ]
 }
 
-@test "write-back: results reach the bucket, and sync.db answers" {
+@test "write-back: results reach the bucket, and sync.db can be queried" {
     begin
     mkdir -p results mnt/run
     echo one >results/one

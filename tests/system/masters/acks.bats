@@ -132,7 +132,7 @@ holds_back() {
 }
 
 # Longer leases than a test takes to stop two journals and let them go on.
-@test "fsync of files and directories waits for a majority, and says so when what was answered is gone" {
+@test "fsync of files and directories waits for a majority, and says so when what was acknowledged is gone" {
     found "journal.election_ms 3s" "master.max_unreplicated_ms 10s" "master.lease_ms 500ms"
     cvc mount --mode scratch --ack-mode applied :/fast
     cvc mount --mode scratch :/safe

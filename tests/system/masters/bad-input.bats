@@ -99,7 +99,7 @@ mark_has_caught_up() { [ ! "$(newest_wal)" -nt "$CLUSTER/journal/durable.mark" ]
     cv --dir "$CLUSTER" fs mkdir :/b
 }
 
-@test "a flipped byte in a row: never a wrong answer, and the file is named" {
+@test "a flipped byte in a row: never a wrong result, and the file is named" {
     up
     cv --dir "$CLUSTER" fs mkdir :/d
     seq -f ':/d/a-file-with-a-longer-name-%g' 1 3000 | xargs cv --dir "$CLUSTER" fs touch

@@ -49,7 +49,7 @@ code() { curl -sS --max-time $((10 * ${CV_PATIENCE:-1})) -o /dev/null -w '%{http
     done
 }
 
-@test "a daemon runs, answers its pages, and stops on SIGTERM with status 0" {
+@test "a daemon runs, serves its pages, and stops on SIGTERM with status 0" {
     journal
     start journal cv-journal -c c.yaml
     until_ok 20 page /healthz
@@ -84,7 +84,7 @@ code() { curl -sS --max-time $((10 * ${CV_PATIENCE:-1})) -o /dev/null -w '%{http
     has "http: listen on 127.0.0.1:$http: Address already in use"
 }
 
-@test "SIGHUP applies what is live, names what waits for a restart, and survives a broken file" {
+@test "SIGHUP applies the dynamic options, names what waits for a restart, and survives a broken file" {
     journal
     start journal cv-journal -c c.yaml
     until_ok 20 page /healthz
@@ -108,7 +108,7 @@ code() { curl -sS --max-time $((10 * ${CV_PATIENCE:-1})) -o /dev/null -w '%{http
     [ "$stopped" = 0 ]
 }
 
-@test "the service manager hears READY and STOPPING" {
+@test "the service manager receives READY and STOPPING" {
     journal
     start manager python3 -u -c "
 import socket

@@ -107,7 +107,7 @@ left_behind() {
     [ "$(raft_json | jq .incarnation)" = 2 ]
 }
 
-@test "a worker keeps what it heard: it serves no cluster that was given up, also when nobody else is there" {
+@test "a worker keeps the newest incarnation: it serves no cluster that was given up, also when nobody else is there" {
     found_three
     printf '%s\n' "worker:" "  dirs: ['[SSD:300MiB]$PWD/worker']" "  listen: 127.0.0.1" "  advertise: 127.0.0.1" "  port: $(free_port)" \
         "  http_port: 0" "  reserve_bytes: 1MiB" >>n1/node.yaml

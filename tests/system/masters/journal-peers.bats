@@ -21,7 +21,7 @@ load ../peers
     hold_against_oracle
 }
 
-@test "kill -9 of the leader and of others in a loop: nothing told committed is lost, nothing is there twice" {
+@test "kill -9 of the leader and of others in a loop: nothing reported as committed is lost, nothing is there twice" {
     found_cluster 3
     start_all
     propose_all --window 32 --rate 400
@@ -108,7 +108,7 @@ load ../peers
     hold_against_oracle
 }
 
-@test "one direction cut, one link cut: somebody leads, and one who sees all is not deposed" {
+@test "one direction down, one link down: somebody leads, and a leader that reaches all is not deposed" {
     net_up 3
     found_cluster 3
     start_all

@@ -129,7 +129,7 @@ has_committed() { [ "$(count_lines '^C' oracle)" -ge "$1" ]; }
     has "Corruption"
 }
 
-@test "kill -9 in a loop under proposals: nothing told committed is lost, nothing is there twice" {
+@test "kill -9 in a loop under proposals: nothing reported as committed is lost, nothing is there twice" {
     cv-journal format -d j --cluster $CLUSTER --single
     journal
     until_ok 10 test -S sock
@@ -155,7 +155,7 @@ has_committed() { [ "$(count_lines '^C' oracle)" -ge "$1" ]; }
     run -1 "$CV_ROOT/tests/support/tools/journal-oracle" oracle short
 }
 
-@test "kill -9 of the master: its successor is told everything that was committed" {
+@test "kill -9 of the master: its successor receives everything that was committed" {
     cv-journal format -d j --cluster $CLUSTER --single
     journal
     until_ok 10 test -S sock

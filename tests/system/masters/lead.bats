@@ -136,7 +136,7 @@ say_longest() {
         "longest change $(awk '$2 > m { m = $2 } END { print m }' made) ms" >&3
 }
 
-@test "followers are warm, and who is told to stop hands over first" {
+@test "followers are warm, and a leader that gets SIGTERM hands over first" {
     found
     begin_writer
     until_ok 10 warm

@@ -94,7 +94,7 @@ attached_times() {
     [ "$(curl -s "http://127.0.0.1:$jhttp/metrics" | awk '$1 == "curvine_journal_attaches_total" { print $2 }')" -ge "$1" ]
 }
 
-@test "a master that cannot use its directory asks again ever more slowly, and everybody says so once" {
+@test "a master that cannot use its directory retries ever more slowly, and everybody says so once" {
     configure
     format
     jhttp=$(free_port)
@@ -113,7 +113,7 @@ attached_times() {
     grep "journal.sock is up" master.log
 }
 
-@test "a master serves, says so, and leaves nothing to replay when told to stop" {
+@test "a master serves, says so, and leaves nothing to replay after SIGTERM" {
     configure
     format
     run_both
@@ -133,7 +133,7 @@ attached_times() {
     [ "$stopped" = 0 ]
 }
 
-@test "a second master on the same directory is refused and told who has it" {
+@test "a second master on the same directory is refused with the process that has it" {
     configure
     format
     run_both
@@ -295,7 +295,7 @@ kill_loop() {
 
 # How long that takes: tests/bench/figures-names.
 # bats test_tags=long
-@test "after kill -9 with many files the master answers, and has them all" {
+@test "after kill -9 with many files the master becomes ready, and has them all" {
     tools
     configure
     format

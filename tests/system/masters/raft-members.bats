@@ -42,7 +42,7 @@ stop_writer() {
     [ ! -s lost ]
 }
 
-@test "grow from one to three, live, as the document says; typed again it says already so" {
+@test "grow from one to three, under writes, as the document says; typed again it says already so" {
     make_nodes 3
     format_single 1
     start_node 1
@@ -292,7 +292,7 @@ listed_as() {
     grep -F "$1" nodes
 }
 
-@test "status names why a member is not heard, and what to type" {
+@test "status names why a member does not respond, and what to type" {
     grow_to_three
     id=$(id_of 3)
     stop m2

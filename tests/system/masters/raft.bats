@@ -32,7 +32,7 @@ raft() {
     run -2 raft status extra
 }
 
-@test "nobody to ask: says whom it asked, exit 4" {
+@test "no master responds: names the address that it tried, exit 4" {
     run -4 cv --cluster 127.0.0.1:1 raft status
     has "127.0.0.1:1"
     has "systemctl status cv-master"

@@ -106,7 +106,7 @@ large_file() {
     read_after_removal large
 }
 
-@test "a catalog hears of access times, and the removal of its tree leaves nothing" {
+@test "a catalog is notified of access times, and the removal of its tree leaves nothing" {
     data_set 300 1 1h --mode fs
     c trash keep :/set 0
     host a -s fuse.mount_options=noatime

@@ -126,7 +126,7 @@ closes_and_pages() { requests_of master close catalog_page; }
     until_ok 20 master_has handles 0
 }
 
-@test "the successor of a crashed daemon tells the master of such a file" {
+@test "the successor of a crashed daemon reports such a file to the master" {
     data_set 100 2
     host a
     warm
@@ -183,7 +183,7 @@ closes_and_pages() { requests_of master close catalog_page; }
     [ $(($(requests_of worker block_read) - before)) = 100 ]
 }
 
-@test "a new leader hears of such a file, and what it changes shows" {
+@test "a new leader learns of such a file, and what it changes shows" {
     data_set 100 2
     host a
     warm
@@ -201,7 +201,7 @@ closes_and_pages() { requests_of master close catalog_page; }
     exec 7<&-
 }
 
-@test "so does one that removes the file before it hears from its reader" {
+@test "so does one that removes the file before its reader has reported it" {
     data_set 100 2
     host a
     warm

@@ -126,7 +126,7 @@ for n in range(300):
     [ "$(master_metric curvine_master_leases_run_out_total)" -le $((before + 4)) ]
 }
 
-@test "a suspended mount holds others up once, loses its turn, and shows the truth when it wakes" {
+@test "a suspended mount holds others up once, loses its write lease, and shows the truth when it wakes" {
     second_up
     exec 8>>"$B/l"
     echo one >&8
@@ -167,7 +167,7 @@ EOF
     until_ok 10 gone "$other"
 }
 
-@test "unpacking asks the master for no missing name, and times travel with the content" {
+@test "unpacking looks up no missing name at the master, and times travel with the content" {
     mkdir "$BATS_TEST_TMPDIR/tree"
     (cd "$BATS_TEST_TMPDIR/tree" && seq 100 | split -l 1 && touch -d @1000 ./*)
     local lookups=$(asked lookup) changes=$(asked setattr)
@@ -207,7 +207,7 @@ has_events() {
     has "No such file"
 }
 
-@test "names of a long listing are looked at in any order without the master, and still show changes" {
+@test "stat of a long listing's names in any order rarely needs the master, and still shows changes" {
     "$CV_TOOLS/cv-names" "unix:$CLUSTER/run/master.sock" "/${W##*/}/many" 5000
     second_up
     local lookups=$(asked lookup)

@@ -32,7 +32,7 @@ read_equal() { # DIR
     done
 }
 
-@test "a cached file that is cut is read from the bucket" {
+@test "a cached file that is truncated is read from the bucket" {
     local length file
     attach_bucket "$CLUSTER"
     read_equal "$MNT/bucket-$BATS_TEST_NUMBER"
@@ -45,7 +45,7 @@ read_equal() { # DIR
     done
 }
 
-@test "a cached file that is cut and then filled further on gives no zeros" {
+@test "a cached file that has lost a range in its middle gives no zeros" {
     local file size
     attach_bucket "$CLUSTER"
     read_equal "$MNT/bucket-$BATS_TEST_NUMBER"
@@ -59,7 +59,7 @@ read_equal() { # DIR
 
 # Each truncation gets a new object, because the mount keeps a damaged one in its memory and no longer reads the worker's file.
 # It hits only a complete file: docs/internals/fault-model.md excludes a truncation while the worker writes.
-@test "a cached file that is cut while it is read is read from the bucket" {
+@test "a cached file that is truncated while it is read is read from the bucket" {
     local i
     attach_bucket "$CLUSTER"
     for i in {0..9}; do ln "$BUCKET/large" "$BUCKET/$i"; done
@@ -103,7 +103,7 @@ for i in range(10):
 PY
 }
 
-@test "a written file that is cut gives an error, and no zeros" {
+@test "a written file that is truncated gives an error, and no zeros" {
     local fd file
     cd "$BATS_TEST_TMPDIR"
     random_file good 8400000

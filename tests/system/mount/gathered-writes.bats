@@ -33,7 +33,7 @@ os.close(f)
 print("closed", flush=True)' "$@"
 }
 
-@test "small files share a bundle, survive a killed worker, can be changed, and give their room back" {
+@test "small files share a bundle, survive a killed worker, can be changed, and release their space" {
     mkdir tree
     for n in {1..40}; do head -c $((4000 + n * 3000)) /dev/urandom >"tree/$n"; done
     chmod 4555 tree/40

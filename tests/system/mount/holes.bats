@@ -119,7 +119,7 @@ requests() {
     worker_metric "curvine_worker_op_seconds_count{op=\"$1\"}"
 }
 
-@test "posix_fallocate asks the worker once, not for each page" {
+@test "posix_fallocate sends the worker one request, not one for each page" {
     local writes=$(requests block_write) space=$(requests block_space)
     python3 -c 'import os; os.posix_fallocate(os.open("f", os.O_RDWR | os.O_CREAT), 0, 32 << 20)'
     [ "$(stat -c %s f)" = 33554432 ]
@@ -128,7 +128,7 @@ requests() {
     [ "$(requests block_space)" = $((space + 1)) ]
 }
 
-@test "cv fs truncate allocates when it is told to" {
+@test "cv fs truncate allocates only with --allocate" {
     local path=:/test-$BATS_TEST_NUMBER
     touch f g
     cv --dir "$CLUSTER" fs truncate --size 3MiB $path/f

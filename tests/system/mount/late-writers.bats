@@ -72,12 +72,12 @@ END
 
 @test "a late writer destroys nothing that another host has synced" { returns_late never; }
 @test "nor if a new leader never knew it" { returns_late before; }
-@test "nor if a new leader does not know that it has lost its turn" { returns_late after; }
+@test "nor if a new leader does not know that it has lost its write lease" { returns_late after; }
 @test "nor if its session has ended" { returns_late evicted; }
 @test "nor if the leader of a new term never knew it" { returns_late before journal; }
-@test "nor if that leader tells it that its session has ended" { returns_late evicted-after journal; }
+@test "nor if that leader notifies it that its session has ended" { returns_late evicted-after journal; }
 
-@test "a write that waited for the layout while the leader changed asks for the turn" {
+@test "a write that waited for the layout while the leader changed requests the write lease" {
     up --capacity 1GiB
     host a
     host b

@@ -52,7 +52,7 @@ log_index() { master_metric curvine_master_committed_index; }
 log_has_passed() { [ "$(log_index)" -gt "$1" ]; }
 
 # bats test_tags=long
-@test "a steady run of changes costs a log entry every 50 ms, and is told without being asked for" {
+@test "a steady run of changes costs a log entry every 50 ms, and is reported without a recall" {
     hosts_up
     claim d
     local before began=${EPOCHREALTIME/./}
@@ -116,7 +116,7 @@ lose_with_master() { # COMMAND...
     c fsck
 }
 
-@test "a killed cv-fuse loses nothing that it has answered, even when the master dies too" {
+@test "a killed cv-fuse loses nothing that it has acknowledged, even when the master dies too" {
     hosts_up
     lose_with_master stop a KILL
 }
@@ -165,7 +165,7 @@ lose_with_master() { # COMMAND...
     c fsck
 }
 
-@test "write-back, the trash and detaching wait for what is not told yet" {
+@test "write-back, the trash and detaching wait for changes that the mount has not reported yet" {
     hosts_up
     make_tree
     mkdir bucket

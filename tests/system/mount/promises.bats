@@ -223,7 +223,7 @@ report_reads() { # NAME
     until_ok 20 eval "[ \"\$(atime_there $1)\" = \"\$(stat -c %.9X $1)\" ]"
 }
 
-@test "reading a bucket that is read-only here, or a mount with noatime, tells the master nothing" {
+@test "reading a bucket that is read-only here, or a mount with noatime, reports no access to the master" {
     local before time
     mkdir "$BATS_TEST_TMPDIR/bucket"
     random_file "$BATS_TEST_TMPDIR/bucket/f" 100000

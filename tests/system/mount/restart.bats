@@ -50,7 +50,7 @@ PY
     timeout $((60 * ${CV_PATIENCE:-1})) python3 program.py "$CLUSTER/a" "$CLUSTER/b" "${started[a]}" 3>&-
 }
 
-@test "descriptors, mappings, working directories, listings, locks and their waiters live on" {
+@test "descriptors, mappings, working directories, listings, locks and their waiters survive a restart and a crash" {
     up
     host a
     host b
@@ -289,7 +289,7 @@ PY
     [ "$(cat "$CLUSTER/a/file")" = text ]
 }
 
-@test "a daemon that hangs is replaced; after too many crashes the mount is dead, and nothing answered is lost" {
+@test "a daemon that hangs is replaced; after too many crashes the mount is dead, and nothing acknowledged is lost" {
     up
     host a -s fuse.crashes_max=1 -s fuse.absence_ms=4s
     echo text >"$CLUSTER/a/file"

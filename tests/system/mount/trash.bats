@@ -80,7 +80,7 @@ describe() {
     until_ok 20 trash_is ""
 }
 
-@test "a full cache purges the trash before a writer hears of it" {
+@test "a full cache purges the trash before a writer gets ENOSPC" {
     scratch --capacity 128MiB
     echo small >small
     dd if=/dev/zero of=old bs=1M count=70

@@ -245,7 +245,7 @@ is_dead() { # gone, or a zombie that its parent has yet to hear of
     run -2 timeout $((10 * ${CV_PATIENCE:-1})) nsenter -t "${started[other]}" -m ls "$PWD/mnt/"
 }
 
-@test "cv-fuse that is told to stop ends although another mount namespace has its mount" {
+@test "cv-fuse ends on SIGTERM although another mount namespace has its mount" {
     seen_elsewhere
     kill "$pid"
     until_ok 10 is_dead "$pid"

@@ -55,7 +55,7 @@ owners() { # PATH...
     [ "$(owners m/f m/d)" = "$(owners src/f src/d)" ]
 }
 
-@test "symlinks of a model hub's cache lead where they lead; those that lead out are told" {
+@test "symlinks of a model hub's cache lead where they lead; those that lead out are reported" {
     mkdir -p hub/blobs hub/snapshots/main
     echo '{"layers": 2}' >hub/blobs/4f2a
     ln -s ../../blobs/4f2a hub/snapshots/main/config.json

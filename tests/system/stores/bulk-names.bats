@@ -159,7 +159,7 @@ stat_all() {
     [ "$(c fs cat :/s/set/%~%%~/literal)" = set/%~/literal ]
 }
 
-@test "a listing that nobody asked for hides no new object" {
+@test "a listing that nobody requested hides no new object" {
     far_start
     attach
     for n in 1 2 3 4 5 6; do

@@ -26,7 +26,7 @@ picture() {
     (cd "$1" && find . -type d -printf '%p/\n' -o -type f -printf '%p: ' -exec cat {} \; | LC_ALL=C sort)
 }
 
-@test "with max_staleness 0 each look shows the bucket as it is" {
+@test "with max_staleness 0 each access shows the bucket as it is" {
     s3_start data
     for i in 1 2 3; do echo "old $i" | s3_put data d/f$i -; done
     attach s3://data "${s3_params[@]}" --param max_staleness=0
@@ -87,7 +87,7 @@ picture() {
     [ "$(cat m/d/000004 m/d/new)" = "$(printf 'another text 4\nnew\n')" ]
 }
 
-@test "what is young enough is not asked for again, and never is for good" {
+@test "with max_staleness=never a listing is not requested again" {
     s3_start data
     s3_fill data d/ 20
     attach s3://data "${s3_params[@]}" --param max_staleness=never

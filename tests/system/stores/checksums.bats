@@ -20,7 +20,7 @@ parts() { # END: of the server's line
     grep -c "^PUT .*partNumber=.* $1\$" s3.log || [ $? = 1 ] || unreadable s3.log
 }
 
-@test "a store that refuses a wrong CRC gets no MD5, and a small object does not ask" {
+@test "a store that refuses a wrong CRC gets no MD5, and a small object does not test for that" {
     mock_start s3 --crc checks
     upload
     [ "$(parts "400 $CRC") $(parts "200 $CRC") $(parts content-md5)" = "1 $PARTS 0" ]

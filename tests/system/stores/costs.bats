@@ -19,7 +19,7 @@ teardown() {
 export CLUSTER_TIMEOUT=$((30 * ${CV_PATIENCE:-1}))s
 cost_is() { c cost :/s --json | jq -ne "input | $1"; }
 
-@test "cv cost counts what the store saw, keeps it over a restart, and a budget warns" {
+@test "cv cost counts what the store received, keeps it over a restart, and a budget warns" {
     s3_start data
     head -c 100000 /dev/urandom | s3_put data file -
     s3_proxy --method GET --path /file --status 503 --count 2

@@ -162,7 +162,7 @@ END
     [ "$(asked instance)" -le $(((SECONDS - began) / 2 + 3)) ] # once in half a pair's life
 }
 
-@test "keys that the service refuses are asked for once more" {
+@test "keys that the service refuses are fetched once more" {
     checker
     giver_start
     printf 'K0\nS0\nT0\n' >keys

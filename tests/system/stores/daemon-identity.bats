@@ -57,7 +57,7 @@ start_daemons_with() { # VARIABLE=VALUE...
     env "${store[@]}" "${agent[@]}" cv restore --drill s3://data/backups
 }
 
-@test "a web identity's token never goes to a store's endpoint unasked" {
+@test "a web identity's token does not go to a store's endpoint by default" {
     setup_bucket
     start_daemons_with "${web[@]}"
     run -1 c mount s3://data :/lake --param endpoint="http://127.0.0.1:$port" --timeout 30s

@@ -22,12 +22,12 @@ uploads_with_md5() { # RULE...
     holds huge huge
 }
 
-@test "the test with a wrong CRC, as SeaweedFS answers it" {
+@test "the test with a wrong CRC, as SeaweedFS responds to it" {
     uploads_with_md5 trailer=500
 }
 
 # bats test_tags=long
-@test "any other answer to that test, or to a right CRC" {
+@test "any other response to that test, or to a right CRC" {
     uploads_with_md5 trailer={400,403,501} right-crc={400,403,500,501}
 }
 
@@ -51,7 +51,7 @@ uploads_with_md5() { # RULE...
     done
 }
 
-@test "an ACL that the store fails to tell is not dropped, unless the user says so" {
+@test "an ACL that the store fails to return is not dropped, unless the user says so" {
     echo small >small
     picky --decline acl=500
     store put a small

@@ -5,7 +5,7 @@ load ../lib
 load ../gateway
 load ../hub
 
-@test "eight workers load one model: the Hub sends each byte once, and each worker asks for one link at most" {
+@test "eight workers load one model: the Hub sends each byte once, and each worker requests one link at most" {
     hub_start
     dir=$(hub_model models/org/m 1 72M)
     up --workers 8 --capacity 256MiB

@@ -43,7 +43,7 @@ begin() {
     [ "$(hub_sent model.safetensors)" = $((2 << 20)) ]
 }
 
-@test "nothing is asked while a rate limit lasts, and a long one is an error that says so" {
+@test "no request is sent while a rate limit lasts, and a long one is an error that says so" {
     begin
     echo 1 >hub/throttle-resolvers
     store --pieces 8 "$one" get model.safetensors >got
@@ -55,7 +55,7 @@ begin() {
     [ "$(hub_count '^early')" = 0 ]
 }
 
-@test "a mirror that answers with another commit gives no byte" {
+@test "a mirror that responds with another commit gives no byte" {
     begin
     hub_model models/org/m 2 1M
     echo 1 >hub/stale
@@ -85,7 +85,7 @@ begin() {
     store --param token=hf_secret hf://org/m check
 }
 
-@test "a server that sends large files itself is asked for the range" {
+@test "a server that sends large files itself gets a request for the range" {
     hub_start
     dir=$(hub_model models/org/m 1 3M)
     echo 1 >hub/no-links

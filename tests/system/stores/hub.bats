@@ -45,7 +45,7 @@ begin() {
     c load -r --check :/m | grep 100%
 }
 
-@test "hf:// is a cache folder: only refs are asked again, and a model loads by name while the Hub is down" {
+@test "hf:// is a cache folder: only refs are requested again, and a model loads by name while the Hub is down" {
     begin
     for n in $(seq 12); do hub_commit "datasets/org/d$n" 1; done
     hub_commit models/other/m 1
@@ -106,7 +106,7 @@ begin() {
     [ "$(hub_sent model.safetensors)" = $((18 << 20)) ]
 }
 
-@test "the gateway answers as a Hub" {
+@test "the gateway responds as a Hub" {
     begin
     mkdir -p hub/models/org/m/refs/refs/pr
     commit_of 1 >hub/models/org/m/refs/refs/pr/7
@@ -170,7 +170,7 @@ begin() {
     [ "$(ask models/org/loaded/refs -A llama-cpp/b1 | jq -r '.branches[].targetCommit')" = "$(commit_of 1)" ]
 }
 
-@test "jobs take a model's name, and a gate fails until all is cached" {
+@test "jobs take a model's name, and --require-all fails until all is cached" {
     begin
     hub_model datasets/org/d 1 100K
     hub_model models/org/new 1 100K

@@ -183,7 +183,7 @@ master_asked() { # OPERATION
     CLUSTER=c master_metric "curvine_master_op_seconds_count{op=\"$1\"}"
 }
 
-@test "a second epoch asks neither master nor worker, and a replaced object still shows" {
+@test "a second epoch sends no request to master or worker, and a replaced object still shows" {
     long_leases
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     far_start

@@ -73,7 +73,7 @@ teardown() {
     [ "$(cv --dir c fs cat :/w/large)" = new ]
 }
 
-@test "a web server with ranges: a manifest, broken answers, redirects" {
+@test "a web server with ranges: a manifest, broken responses, redirects" {
     s3_start_any data
     samples
     s3_put data d/large large
@@ -128,7 +128,7 @@ teardown() {
     holds small small
 }
 
-@test "a directory that is renamed while it is attached does not answer until it is back" {
+@test "a directory that is renamed while it is attached is unavailable until it is back" {
     mkdir src
     echo one >src/f
     cluster_start --capacity 1GiB

@@ -52,7 +52,7 @@ names() { # DIRECTORY
 }
 
 # bats test_tags=long
-@test "a listing of many pages survives kill -9 of the master, and the store is not asked again" {
+@test "a listing of many pages survives kill -9 of the master, and the store gets no second request" {
     s3_start bucket
     s3_fill_empty bucket many/ 3500
     put many/sub/deep

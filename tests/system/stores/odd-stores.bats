@@ -14,7 +14,7 @@ teardown() {
     end_started
 }
 
-@test "readers of a slow store with one connection get their answers one after the other" {
+@test "readers of a slow store with one connection get their responses one after the other" {
     s3_start data
     for i in 1 2 3 4; do echo "text $i" | s3_put data d/f$i -; done
     s3_proxy --method GET --path /d/f --wait 1.5 --count 1000

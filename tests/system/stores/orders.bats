@@ -90,7 +90,7 @@ all_see_all_keys() { # ORDER [BUCKET]
     [ "$(requests REFUSED)" = 0 ]
 }
 
-@test "a listing whose order turns between two pages is whole, and a copy deletes nothing before it knows" {
+@test "a listing whose order changes between two pages is whole, and a copy deletes nothing before it knows" {
     { seq -f 'd/😀%04g' 1000; echo d/（; } | LC_ALL=C sort >keys
     inventory utf16
     CV_TEST_BOUNDS=job_page=2 attach

@@ -71,7 +71,7 @@ read_at() { # MIB... of the file set/d000/f0000
     has_fetched -le 12
 }
 
-@test "large guesses in a full cache spare what is read again" {
+@test "large guesses in a full cache do not evict what is read again" {
     far_start
     objects hot 1 10 $((2 << 20)) | sed 's|^|:/s/|' >hot
     objects set 1 100 $((2 << 20)) >keys

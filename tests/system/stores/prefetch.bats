@@ -58,7 +58,7 @@ read_all() { # FILE OF KEYS
 }
 
 # bats test_tags=long
-@test "guesses in a full cache spare what is read again" {
+@test "guesses in a full cache do not evict what is read again" {
     far_start
     objects hot 1 10 500000 >hot
     objects set 1 300 500000 >keys

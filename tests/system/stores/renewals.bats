@@ -134,7 +134,7 @@ import_next_page() { # EXPIRED WITNESS
     for name in b10/early b59/{early,f11}; do cmp new "m/set/$name"; done
 }
 
-@test "cv top tells when the metadata of the objects does not fit into memory" {
+@test "cv top reports when the metadata of the objects does not fit into memory" {
     CV_TEST_BOUNDS=ufs_times=64 up
     printf '%s\n' f{100..199} >keys
     listed --rw

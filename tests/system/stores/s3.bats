@@ -313,7 +313,7 @@ identity_of() { # URI KEY
     [ "$(counted LIST)" = 1 ]
 }
 
-@test "a deadline that cuts a retry short still gives the service's reason" {
+@test "a deadline that interrupts a retry still gives the service's reason" {
     s3_start data
     s3_proxy --status 503 --count 1
     kill -STOP "${started[s3]}"
@@ -417,7 +417,7 @@ identity_of() { # URI KEY
     [ "$(tail -qn 2 pauses.1 pauses.2 | awk '{ sum += $1 } END { print (sum > 300) }')" = 1 ]
 }
 
-@test "requests wait for their turn at a connection, and say so when it does not come" {
+@test "requests wait for a free connection, and say so when they get none" {
     s3_start data
     head -c 4000000 /dev/urandom >in
     s3_put data o in
@@ -429,7 +429,7 @@ identity_of() { # URI KEY
     has "no connection was free until the deadline (connections=1)"
 }
 
-@test "file:// answers the same questions" {
+@test "file:// supports the same operations" {
     mkdir top
     s3_params=()
     head -c 300000 /dev/urandom >in
@@ -469,7 +469,7 @@ identity_of() { # URI KEY
     has "EINVAL"
 }
 
-@test "of a server that ignores ranges only what was asked for is taken" {
+@test "of a server that ignores ranges only the requested range is taken" {
     s3_start_any data
     head -c $((64 << 20)) /dev/urandom >big
     s3_put data big big

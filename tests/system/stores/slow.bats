@@ -73,7 +73,7 @@ END
 }
 
 # bats test_tags=long
-@test "cv load --files-from costs at most twice the cheaper of listing and asking for each name" {
+@test "cv load --files-from costs at most twice the cheaper of listing and looking up each name" {
     local step heads lists
     wide_start 20000 0
     mount_with 30s

@@ -93,7 +93,7 @@ hurt() { # OPTION...: of the proxy
     done
 }
 
-@test "a lost or doubled answer is no conflict; another program's write in between is one" {
+@test "a lost or duplicated response is no conflict; another program's write in between is one" {
     bucket
     s3_params+=(--param conditions=put+delete)
     for how in lose double; do
@@ -150,7 +150,7 @@ hurt() { # OPTION...: of the proxy
 }
 
 # bats test_tags=long
-@test "writes come through a storm of resets, 503s, cut, lost and doubled answers" {
+@test "writes come through a storm of resets, 503s, truncated, lost and duplicated responses" {
     echo "SEED=${SEED:=1}"
     bucket
     hurt --storm "$SEED"

@@ -83,7 +83,7 @@ load ../advice
     run -3 c node ok-to-stop "$(nodes_of master address)"
 }
 
-@test "a replica whose file is cut before it has checksums is not read, and is repaired" {
+@test "a replica whose file is truncated before it has checksums is not read, and is repaired" {
     cluster 2
     head -c 3M /dev/urandom >good
     c fs put --sync good :/f

@@ -52,7 +52,7 @@ used() { c quota list --json | jq '.[0].bytes_used'; }
     cmp value m/new/50
 }
 
-@test "a full worker takes room from it, and health names what it cannot take room from" {
+@test "a full worker evicts from scratch space with --evict, and health names the scratch space without it" {
     begin --capacity 64MiB
     c mount --mode scratch --evict 1GiB :/kv
     c mount --mode scratch :/runs

@@ -29,7 +29,7 @@ nearly_full() {
 }
 
 # bats test_tags=long
-@test "on a full cache a file that is deleted makes room for the next at once" {
+@test "on a full cache a file that is deleted makes space for the next at once" {
     head -c 40M /dev/urandom > "$CLUSTER/file"
     cp "$CLUSTER/file" one
     cp "$CLUSTER/file" two
@@ -59,7 +59,7 @@ take_the_rest() {
     fallocate -l "$(df --output=avail -B 1 "$DISK" | tail -n 1)" "$DISK/other"
 }
 
-@test "a master whose disk is full is not called absent, and works again when there is room" {
+@test "a master whose disk is full is not called absent, and works again when there is space" {
     needs_root "to have a small disk"
     cd /
     cv local down --dir "$CLUSTER"
@@ -128,7 +128,7 @@ start_on_full_disk() {
     run ! grep 'data directory failed' "$CLUSTER/log/worker.log"
 }
 
-@test "deleted files give their room back when the master has forgotten their removals" {
+@test "deleted files release their space when the master has forgotten their removals" {
     cd /
     cv local down --dir "$CLUSTER"
     CV_TEST_BOUNDS=master_drops=1 cluster_start

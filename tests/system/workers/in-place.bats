@@ -74,7 +74,7 @@ punched_pieces() { # [WRAPPER...]
     has "in place"
 }
 
-@test "tmpfs: a program that may not ask the kernel gets copies as pieces, and no zeros" {
+@test "tmpfs: a program that may not call fsopen gets copies as pieces, and no zeros" {
     load_on_tmpfs
     run -0 punched_pieces "$CV_TOOLS/cv-refuse" 1 fsopen
     has copied

@@ -154,7 +154,7 @@ all_say() {
 }
 
 # bats test_tags=long
-@test "a mount with a key reads a host copy in the tier that was asked for, and passes it through" {
+@test "a mount with a key reads a host copy in the requested tier, and passes it through" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     TIER=HDD BLOCK=2MiB found 3 --closed
     object model $((30 * MiB))

@@ -99,7 +99,7 @@ has_unfinished_copies() {
     c fs find :/own --name '.*.cv-*' | grep .
 }
 
-@test "Ctrl-C ends what waits for a worker that does not answer, and it says how far it got" {
+@test "Ctrl-C ends what waits for a worker that does not respond, and it says how far it got" {
     # Nothing waits for a worker that counts as down.
     worker_down_after 5m
     c fs put "$CLUSTER/src/1" :/own/1

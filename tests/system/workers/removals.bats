@@ -4,7 +4,7 @@
 load ../lib
 load ../own-cluster
 
-@test "workers hear of a removed file only if it may have blocks" {
+@test "workers are notified of a removed file only if it may have blocks" {
     up
     c fs mkdir :/d{1..20}
     head -c 1M /dev/urandom | c fs put - :/file

@@ -13,7 +13,7 @@ mounted() {
 
 has_holders() { [ "$(holders "$2" | wc -w)" = "$1" ]; }
 
-@test "when the last replica in sync is lost, cv fsck offers the stale one, and takes it only when told to" {
+@test "when the last replica in sync is lost, cv fsck offers the stale one, and takes it only with --accept-stale" {
     cluster 2 'worker_down_ms: 1s'
     make_files
     mounted
@@ -39,7 +39,7 @@ has_holders() { [ "$(holders "$2" | wc -w)" = "$1" ]; }
     each_alone 2 eval 'c fs cat :/f | cmp - in/2097152'
 }
 
-@test "cv fsck offers no stale replica while the worker in sync is up and only does not answer" {
+@test "cv fsck offers no stale replica while the worker in sync is up and only does not respond" {
     cluster 2 'worker_down_ms: 10m'
     make_files
     mounted

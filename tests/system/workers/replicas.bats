@@ -107,7 +107,7 @@ count() { holders "$1" | wc -w; }
 }
 
 # bats test_tags=long
-@test "the trash gives way to a replica that finds no room, also beside an empty memory tier" {
+@test "the trash gives way to a replica that finds no space, also beside an empty memory tier" {
     cluster 2
     c local down
     sed -i "s/256MiB/32MiB/; /^  dirs:/s|]$|, \"[MEM:32MiB]$CLUSTER/memory\"]|" "$CLUSTER/worker-2.yaml"

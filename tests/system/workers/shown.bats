@@ -64,7 +64,7 @@ with_memory() {
     until_ok 20 eval '[ "$(total "volume_failed.*/mem1.*")" = 1 ]'
 }
 
-@test "cv why, fsck, fs df and the metrics tell of blocks with too few replicas, until they are repaired" {
+@test "cv why, fsck, fs df and the metrics report blocks with too few replicas, until they are repaired" {
     cluster 2 'worker_down_ms: 1s'
     make_files
     c fs put in/5000003 :/whole

@@ -119,7 +119,7 @@ is_sealed() {
     done
 }
 
-@test "the worker looks at the page cache for a reader that may not: root without capabilities, or a program under seccomp" {
+@test "the worker checks the page cache for a reader that may not: root without capabilities, or a program under seccomp" {
     needs_root "capabilities"
     CV_TEST_BOUNDS=block_calm=2 up
     make_file plain plain 4

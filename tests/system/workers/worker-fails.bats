@@ -53,7 +53,7 @@ arrived() { # PATH
 }
 
 # bats test_tags=long
-@test "files fill both workers before a writer hears that there is no room" {
+@test "files fill both workers before a writer gets ENOSPC" {
     two_workers_up
     head -c 1000000 /dev/urandom >file
     local n=0

@@ -49,7 +49,7 @@ ready() {
     has "KIND:SIZE"
 }
 
-@test "a worker serves without a master, says what it is, and stops when told" {
+@test "a worker serves without a master, says what it is, and stops on SIGTERM" {
     configure
     cv-worker format --cluster $cluster > id
     start worker cv-worker

@@ -48,7 +48,7 @@ is_blocked() { # NAME
     s3_get data second | cmp - second
 }
 
-@test "a writer gets the room of a removed file whose key waits for a blocked upload" {
+@test "a writer gets the space of a removed file whose key waits for a blocked upload" {
     capacity=64MiB up
     s3_start data
     s3_proxy --method PUT --path /refused --count 100000 --status 403 --code AccessDenied
@@ -110,7 +110,7 @@ is_blocked() { # NAME
     [ "$(cd store && find . -type f | sort | xargs)" = "./b ./d/a" ]
 }
 
-@test "a block moves when its worker is full and another has room" {
+@test "a block moves when its worker is full and another has space" {
     capacity=64MiB up
     c mount --mode scratch --replicas 1 :/s
     c mount :/s m
@@ -273,7 +273,7 @@ while os.preadv(f, [page], 0) and page[:] == open("big", "rb").read(1 << 20):
     cmp big store/big
 }
 
-@test "a program that asks for room first may write more than the cache has" {
+@test "a program that allocates space first may write more than the cache has" {
     capacity=64MiB up
     attach_store --mode fs
     random_mib big 100

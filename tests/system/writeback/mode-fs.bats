@@ -149,7 +149,7 @@ for p, n, v in ("d", "a", b"x"), ("d/f", "b c", b"\0\xff"), ("d/f", "empty", b""
 }
 
 # bats test_tags=long
-@test "sync.db lists the parts of an upload that the limit holds back, and only our own stray upload is aborted" {
+@test "sync.db lists the parts of an upload that the limit holds back, and only our own orphaned upload is aborted" {
     s3_start data
     "$CV_ROOT/tests/s3/s3-client" begin data large-theirs
     s3_proxy --method POST --path 'large?uploads' --lose

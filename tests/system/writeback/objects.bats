@@ -68,7 +68,7 @@ PROTECTED=('x-amz-server-side-encryption: aws:kms' 'x-amz-server-side-encryption
     done
 }
 
-@test "a copy to another service keeps headers and tags, and never decrypts without being told" {
+@test "a copy to another service keeps headers and tags, and never decrypts by default" {
     mock_start first
     samples
     plant from/a small "${PROTECTED[@]}"

@@ -202,7 +202,7 @@ signal.pause()'
     [ "$(date -r m/lock +%Y)" != 2020 ]
 }
 
-@test "a flush waits for the files that a mount has not told yet" {
+@test "a flush waits for the files that a mount has not reported yet" {
     attach_directory --mode fs
     daemon=$(serving fuse)
     for try in 1 2 3; do

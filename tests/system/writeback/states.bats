@@ -63,7 +63,7 @@ END
     second_cp_during_upload
 }
 
-@test "without room for a copy, the next program waits for the upload" {
+@test "without space for a copy, the next program waits for the upload" {
     capacity=128MiB up
     attach_slow_store 20MiB --rw
     states 90M x y

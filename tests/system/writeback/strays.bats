@@ -29,7 +29,7 @@ strays_are_cleaned() { # DIRECTORY COUNT ARGUMENT... of cv mount
     [ "$(cat "$1"/{.a,removed,z,.curvine-staging-of-a-user} | xargs)" = "lost lost lost mine" ]
 }
 
-@test "the strays of a bucket are hidden, reported, and deleted on request; the trash stays" {
+@test "the orphaned keys of a bucket are hidden, reported, and deleted on request; the trash stays" {
     s3_start data
     strays_are_cleaned "$s3_data/data" 40 s3://data "${s3_params[@]}"
 }
