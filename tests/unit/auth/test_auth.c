@@ -110,7 +110,7 @@ TEST(secrets_and_holders_are_derived_as_they_always_were)
     ck_assert_uint_eq(auth_id_holder(text_of(cluster.id)), HOLDER_CLUSTER);
 }
 
-TEST(only_the_same_key_and_name_unseal_an_unchanged_text)
+TEST(only_the_same_key_and_name_decrypt_an_unchanged_text)
 {
     struct buf sealed cleanup(buf_fini) = {0}, again cleanup(buf_fini) = {0}, clear cleanup(buf_fini) = {0};
     struct auth_key k, other;
@@ -132,7 +132,7 @@ TEST(only_the_same_key_and_name_unseal_an_unchanged_text)
         ck_error(auth_key_decrypt(&k, TEXT("secret_key"), in(&sealed), &clear), -CV_KEY_WRONG);
 }
 
-TEST(sealing_gives_the_bytes_of_openssls_aes_siv)
+TEST(encryption_gives_the_bytes_of_openssls_aes_siv)
 {
     EVP_CIPHER *cipher = EVP_CIPHER_fetch(NULL, "AES-256-SIV", "-fips");
     uint8_t key[2 * AUTH_PROOF_SIZE], clear[600], raw[16 + sizeof(clear)], base64[2 * sizeof(raw)];
@@ -157,7 +157,7 @@ TEST(sealing_gives_the_bytes_of_openssls_aes_siv)
 }
 
 /* From tests/compat/level7-keys.tar.xz. */
-TEST(what_a_release_has_sealed_is_unsealed)
+TEST(what_a_release_has_encrypted_is_decrypted)
 {
     const struct text line = TEXT("CV2558B7000000000000000000000000:"
                                   "e7fb568f5e750070bb92f4c52bedb1c497eb8085f2a055a056b5fdd8093664f9");

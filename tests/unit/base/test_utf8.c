@@ -75,7 +75,7 @@ TEST(characters_that_look_like_others_are_named)
     ck_assert_ptr_null(utf8_lookalike("caf\u00e9 \"x\"", &name));
 }
 
-TEST(hosts_are_told_from_what_is_none)
+TEST(hosts_are_distinguished_from_other_text)
 {
     static const char *const good[] = {"",    "*", "0.0.0.0", "::1", "::", "node1", "fe80::1%eth0", "a-b.example.org",
                                        "1a.b"};

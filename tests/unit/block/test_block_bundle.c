@@ -86,7 +86,7 @@ TEST(only_a_later_epoch_replaces_a_file)
     end_empty(s, 1);
 }
 
-TEST(a_write_a_cut_and_an_allocation_move_the_file_out_after_a_sync)
+TEST(a_write_a_truncation_and_an_allocation_move_the_file_out_after_a_sync)
 {
     struct block_store *s = test_reopen(store_with(3), CAPACITY);
     const struct block_grant cut = grant_of(2, 0, 2, 2, 7000);
@@ -128,7 +128,7 @@ TEST(a_reader_keeps_its_bytes_and_gets_no_descriptor)
     end_empty(s, 2);
 }
 
-TEST(a_full_store_stays_readable_and_has_room_at_once_when_a_file_is_removed)
+TEST(a_full_store_stays_readable_and_has_space_at_once_when_a_file_is_removed)
 {
     struct block_store *s = store_with(0);
     uint64_t n = 1;
@@ -148,7 +148,7 @@ TEST(a_full_store_stays_readable_and_has_room_at_once_when_a_file_is_removed)
     end_empty(s, n);
 }
 
-TEST(a_small_file_is_cut_on_a_full_store)
+TEST(a_small_file_is_truncated_on_a_full_store)
 {
     struct block_store *s = store_with(1);
     const struct block_grant cut = grant_of(1, 0, 2, 2, 7000);
@@ -162,7 +162,7 @@ TEST(a_small_file_is_cut_on_a_full_store)
 }
 
 /* A power cut may keep the row and lose the pages. */
-TEST(lost_pages_are_an_error_also_after_a_cut_until_they_are_written_again)
+TEST(lost_pages_are_an_error_also_after_a_truncation_until_they_are_written_again)
 {
     struct block_store *s = store_with(2);
     const struct block *b = block_find(s, 1, 0);

@@ -620,7 +620,7 @@ static bool cut_without_memory(struct block_store *s, uint64_t inode, int n)
     return countdown <= 0;
 }
 
-TEST(a_cut_for_which_memory_was_short_is_not_done_again_at_the_next_start)
+TEST(a_truncation_for_which_memory_was_short_is_not_done_again_at_the_next_start)
 {
     struct block_store *s = test_new(WORLD_CAPACITY);
     int n = 1;

@@ -56,7 +56,7 @@ TEST(block_damage_of_clean_chunks_is_found_and_they_are_filled_again)
     block_store_free(s);
 }
 
-TEST(block_damage_that_a_reader_found_is_looked_at_again)
+TEST(block_damage_that_a_reader_found_is_checked_again)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = key_of(1, 0, 1);
@@ -191,7 +191,7 @@ static int read_unchecked(struct block_store *s, uint64_t inode)
     return r;
 }
 
-TEST(block_chunks_sealed_since_the_mark_are_verified_after_another_boot)
+TEST(block_chunks_checksummed_since_the_mark_are_verified_after_another_boot)
 {
     block_io_boot_id = boots[0];
     block_store_free(test_new(64 * MIB));
@@ -365,7 +365,7 @@ TEST(block_index_that_lost_rows_is_noticed)
 }
 
 /* Open chunks promise no CRC; when writing has paused they get one, and damage to the only copy is found. */
-TEST(written_data_is_sealed_when_writing_pauses)
+TEST(written_data_is_checksummed_when_writing_pauses)
 {
     struct block_store *s = test_new(256 * MIB);
     block_store_free(s);
@@ -471,7 +471,7 @@ static int cut_file(const char *path, const struct stat *st, int type, struct FT
     return type == FTW_F && strstr(path, "/files/") ? truncate(path, 100 * KIB) : 0;
 }
 
-TEST(a_file_that_was_cut_is_fetched_again_and_never_read_as_zeros)
+TEST(a_file_that_was_truncated_is_fetched_again_and_never_read_as_zeros)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = key_of(1, 0, 1);

@@ -177,7 +177,7 @@ static void ends_in_a_hole_after_a_kill(void (*part)(struct block_store *))
     block_store_free(s);
 }
 
-TEST(a_kill_keeps_the_hole_that_a_cut_has_left_at_the_end)
+TEST(a_kill_keeps_the_hole_that_a_truncation_has_left_at_the_end)
 {
     ends_in_a_hole_after_a_kill(cut_in_a_hole);
 }
@@ -468,7 +468,7 @@ static void seal_without_an_fsync(struct block_store *s)
     ck_ok(block_store_sync(s));
 }
 
-TEST(what_was_sealed_is_on_disk)
+TEST(what_was_checksummed_is_on_disk)
 {
     new_store();
     in_child(0, seal_without_an_fsync);

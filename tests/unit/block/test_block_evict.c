@@ -117,7 +117,7 @@ TEST(a_block_that_is_read_is_not_forgotten_before_the_end_of_the_read)
     block_store_free(s);
 }
 
-TEST(readers_by_descriptor_hear_that_a_block_is_forgotten)
+TEST(readers_by_descriptor_learn_that_a_block_is_forgotten)
 {
     struct block_store *s = test_new(CAPACITY);
     struct block_key k = key_of(1, 0, 1);

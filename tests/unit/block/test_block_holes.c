@@ -76,7 +76,7 @@ TEST(block_holes_allocating_changes_no_content_and_outlasts_a_power_cut)
 }
 
 /* Earlier versions left the charge of an open chunk as it was when it grew. */
-TEST(block_holes_a_chunk_that_is_charged_too_little_is_sealed)
+TEST(block_holes_a_chunk_that_is_charged_too_little_is_checksummed)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = begin(s, 5);
@@ -105,7 +105,7 @@ static int disk_is_full(enum block_io_op op)
     return op == BLOCK_IO_ALLOCATE ? -ENOSPC : 0;
 }
 
-TEST(block_holes_a_full_disk_is_told_and_leaves_nothing_behind)
+TEST(block_holes_a_full_disk_is_reported_and_leaves_nothing_behind)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key k = begin(s, 5);

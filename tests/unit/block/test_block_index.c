@@ -142,7 +142,7 @@ static int count_prefix(struct block_index *x, struct block_row_key prefix)
     return n;
 }
 
-TEST(index_iterator_gives_all_rows_of_a_prefix_and_looks_at_no_others)
+TEST(index_iterator_gives_all_rows_of_a_prefix_and_visits_no_others)
 {
     struct block_index *x;
     struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();

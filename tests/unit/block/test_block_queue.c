@@ -74,7 +74,7 @@ static int evict_in_vain(struct block_store *s, uint64_t bytes)
     return tries++ ? -CV_NO_SPACE : 0;
 }
 
-TEST(threads_evict_in_the_order_of_their_arrival_and_keep_their_turn)
+TEST(threads_evict_in_the_order_of_their_arrival_and_keep_their_queue_position)
 {
     eviction = evict_in_vain;
     ask_one_after_another(-CV_NO_SPACE);

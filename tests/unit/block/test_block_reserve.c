@@ -51,7 +51,7 @@ static struct block_fill *begin_fill(struct block_store *s, uint64_t inode, uint
     return f;
 }
 
-TEST(written_data_waits_for_fills_and_never_hears_that_there_is_no_space)
+TEST(written_data_waits_for_fills_and_never_fails_for_lack_of_space)
 {
     struct block_store *s = test_new(CAPACITY);
     struct block_fill *a = begin_fill(s, 1, 4, 0), *b = begin_fill(s, 2, 4, 0);
@@ -88,7 +88,7 @@ TEST(written_data_waits_for_descriptors_that_are_being_given_back)
     block_store_free(s);
 }
 
-TEST(released_files_that_the_kernel_has_read_give_their_room_back)
+TEST(released_files_that_the_kernel_has_read_give_their_space_back)
 {
     struct block_store *s = test_new(CAPACITY);
     fill_up(s, 1, 16);
@@ -127,7 +127,7 @@ static struct block_store *reopen_with(struct block_store *s, uint64_t *open_fil
     return s;
 }
 
-TEST(files_that_missed_their_release_make_room_at_once)
+TEST(files_that_missed_their_release_make_space_at_once)
 {
     struct block_store *s = test_new(CAPACITY);
     fill_up(s, 1, 16);
@@ -221,7 +221,7 @@ TEST(the_checksums_of_a_small_file_in_memory_cost_no_read_of_the_index)
     block_store_free(s);
 }
 
-TEST(clean_small_files_make_room_too)
+TEST(clean_small_files_make_space_too)
 {
     struct block_store *s = test_new(CAPACITY);
     for (uint64_t i = 1; i <= 5; i++) /* in the segment that is being appended to */
@@ -233,7 +233,7 @@ TEST(clean_small_files_make_room_too)
     block_store_free(s);
 }
 
-TEST(what_is_clean_of_a_written_block_makes_room_too)
+TEST(what_is_clean_of_a_written_block_makes_space_too)
 {
     struct block_store *s = test_new(CAPACITY);
     struct block_key base = key_of(1, 0, 1), k = key_of(1, 0, 2);
@@ -259,7 +259,7 @@ static int disk_is_full(enum block_io_op op)
     return op == BLOCK_IO_WRITE && full > 0 && full-- ? -ENOSPC : 0;
 }
 
-TEST(clean_data_makes_room_when_others_have_filled_the_disk)
+TEST(clean_data_makes_space_when_others_have_filled_the_disk)
 {
     struct block_store *s = test_new(4 * CAPACITY);
     fill_up(s, 1, 16);

@@ -52,14 +52,14 @@ static void expect_damage(struct block_store *s)
     block_store_free(s);
 }
 
-TEST(a_read_notices_the_cut)
+TEST(a_read_notices_the_truncation)
 {
     struct block_store *s = written();
     cut();
     expect_damage(s);
 }
 
-TEST(a_later_write_does_not_hide_the_cut)
+TEST(a_later_write_does_not_hide_the_truncation)
 {
     struct block_store *s = written();
     put(s, first, 3 * MIB, 10);
@@ -68,7 +68,7 @@ TEST(a_later_write_does_not_hide_the_cut)
     expect_damage(s);
 }
 
-TEST(an_allocation_does_not_hide_the_cut)
+TEST(an_allocation_does_not_hide_the_truncation)
 {
     struct block_store *s = written();
     cut();
@@ -76,7 +76,7 @@ TEST(an_allocation_does_not_hide_the_cut)
     expect_damage(s);
 }
 
-TEST(sealing_does_not_hide_the_cut)
+TEST(checksumming_does_not_hide_the_truncation)
 {
     struct block_store *s = written();
     cut();
@@ -84,7 +84,7 @@ TEST(sealing_does_not_hide_the_cut)
     expect_damage(s);
 }
 
-TEST(an_fsync_does_not_confirm_what_was_cut)
+TEST(an_fsync_does_not_confirm_what_was_truncated)
 {
     struct block_store *s = written();
     cut();
@@ -93,7 +93,7 @@ TEST(an_fsync_does_not_confirm_what_was_cut)
     expect_damage(s);
 }
 
-TEST(an_inspection_notices_the_cut)
+TEST(an_inspection_notices_the_truncation)
 {
     struct block_store *s = written();
     cut();
@@ -101,7 +101,7 @@ TEST(an_inspection_notices_the_cut)
     expect_damage(s);
 }
 
-TEST(a_cut_during_a_reboot_is_noticed_in_blocks_that_are_not_loaded)
+TEST(a_truncation_during_a_reboot_is_noticed_in_blocks_that_are_not_loaded)
 {
     static const uint8_t boots[2][16] = {{1}, {2}};
     block_io_boot_id = boots[0];
@@ -147,12 +147,12 @@ static void cut_and_append(struct block_store *s)
     put(s, first, 3 * MIB + 10, 10);
 }
 
-TEST(a_write_and_a_kill_do_not_hide_an_earlier_cut)
+TEST(a_write_and_a_kill_do_not_hide_an_earlier_truncation)
 {
     expect_damage(killed_after(cut_and_append));
 }
 
-TEST(a_write_and_a_kill_do_not_hide_a_later_cut)
+TEST(a_write_and_a_kill_do_not_hide_a_later_truncation)
 {
     struct block_store *s = killed_after(append);
     ck_ok(check(s, first, 3 * MIB));
@@ -160,7 +160,7 @@ TEST(a_write_and_a_kill_do_not_hide_a_later_cut)
     expect_damage(s);
 }
 
-TEST(a_new_block_does_not_hide_a_cut_during_a_reboot)
+TEST(a_new_block_does_not_hide_a_truncation_during_a_reboot)
 {
     static const uint8_t boots[2][16] = {{1}, {2}};
     block_io_boot_id = boots[0];
@@ -172,7 +172,7 @@ TEST(a_new_block_does_not_hide_a_cut_during_a_reboot)
     expect_damage(s);
 }
 
-TEST(sealed_chunks_that_were_cut_are_no_holes_and_are_verified_again)
+TEST(checksummed_chunks_that_were_truncated_are_no_holes_and_are_verified_again)
 {
     struct block_store *s = written();
     uint32_t data, hole;
@@ -184,7 +184,7 @@ TEST(sealed_chunks_that_were_cut_are_no_holes_and_are_verified_again)
     expect_damage(s);
 }
 
-TEST(our_own_cut_is_no_damage)
+TEST(our_own_truncation_is_no_damage)
 {
     struct block_store *s = written();
     ck_ok(block_write_sync(s, first.inode));
@@ -229,7 +229,7 @@ static struct block_store *cached(void)
     return s;
 }
 
-TEST(a_cached_chunk_that_was_cut_is_fetched_before_a_write)
+TEST(a_cached_chunk_that_was_truncated_is_fetched_before_a_write)
 {
     struct block_store *s = cached();
     const struct block_key k = key_of(5, 0, 2);
@@ -238,7 +238,7 @@ TEST(a_cached_chunk_that_was_cut_is_fetched_before_a_write)
     block_store_free(s);
 }
 
-TEST(a_cut_while_a_cached_chunk_is_opened_is_noticed)
+TEST(a_truncation_while_a_cached_chunk_is_opened_is_noticed)
 {
     struct block_store *s = cached();
     const struct block_key k = key_of(5, 0, 2);
@@ -335,7 +335,7 @@ TEST(a_padded_file_and_its_copies_open_with_all_that_a_kill_left)
     }
 }
 
-TEST(a_padded_file_that_was_cut_is_damaged)
+TEST(a_padded_file_that_was_truncated_is_damaged)
 {
     die_after(sync_and_append);
     pad(LEFT);
@@ -369,7 +369,7 @@ static void *change_at_random(void *arg)
     return NULL;
 }
 
-TEST(a_fill_hides_no_cut_of_a_file_that_is_only_cached)
+TEST(a_fill_hides_no_truncation_of_a_file_that_is_only_cached)
 {
     struct block_store *s = test_new(64 * MIB);
     for (uint64_t restarts = 0; restarts < 2; restarts++) {
@@ -387,7 +387,7 @@ TEST(a_fill_hides_no_cut_of_a_file_that_is_only_cached)
     block_store_free(s);
 }
 
-TEST_TIMEOUT(our_own_zeros_are_never_taken_for_a_cut, 120)
+TEST_TIMEOUT(our_own_zeros_are_never_taken_for_a_truncation, 120)
 {
     pthread_t threads[THREADS];
     struct prng chances[THREADS];

@@ -394,7 +394,7 @@ TEST(block_exports_end_with_the_boot)
     block_store_free(s);
 }
 
-TEST(a_look_at_one_file_passes_no_rows_of_others)
+TEST(a_lookup_of_one_file_visits_no_rows_of_others)
 {
     enum { FILES = 200 };
     struct block_store *s cleanup(block_store_free_p) = test_new(64 * MIB);

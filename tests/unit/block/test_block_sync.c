@@ -40,7 +40,7 @@ static int kernel(enum block_io_op op)
     return -EIO;
 }
 
-TEST(a_descriptor_that_could_tell_of_a_failed_write_is_not_closed_before_it_is_asked)
+TEST(a_descriptor_that_could_report_a_failed_write_is_not_closed_before_it_is_checked)
 {
     block_store_free(test_new(64 * MIB));
     struct block_store_options o = test_options(64 * MIB);
@@ -198,7 +198,7 @@ TEST(a_file_that_is_written_during_a_shared_sync_gets_its_own)
     block_store_free(s);
 }
 
-TEST(after_a_shared_sync_has_failed_each_file_is_asked)
+TEST(after_a_shared_sync_has_failed_each_file_is_synced)
 {
     struct block_store *s = with_many_files();
     block_io_hook = disturb_first_sync;

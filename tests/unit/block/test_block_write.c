@@ -115,7 +115,7 @@ TEST(block_write_replaces_an_old_version_in_an_exported_file_that_has_written_bl
     block_store_free(s);
 }
 
-TEST(block_write_carries_the_base_over_and_asks_for_what_is_missing)
+TEST(block_write_carries_the_base_over_and_requests_what_is_missing)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key base = key_of(5, 0, 1), k = key_of(5, 0, 2);
@@ -250,7 +250,7 @@ TEST(block_write_of_a_packed_file_unpacks_it)
     block_store_free(s);
 }
 
-TEST(block_write_cuts_to_the_valid_length_and_what_follows_is_zeros)
+TEST(block_write_truncates_to_the_valid_length_and_what_follows_is_zeros)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_key base = key_of(5, 0, 1), k = key_of(5, 0, 2), k3 = key_of(5, 0, 3);
@@ -440,7 +440,7 @@ TEST(block_write_of_a_grant_that_was_given_up_is_damaged_until_the_inode_is_remo
     block_store_free(s);
 }
 
-TEST(block_write_of_a_later_incarnation_is_given_no_zeros_for_what_was_cut)
+TEST(block_write_of_a_later_incarnation_is_given_no_zeros_for_what_was_truncated)
 {
     struct block_store *s = test_new(64 * MIB);
     struct block_grant g = grant_of(5, 0, 9, 9, 0);

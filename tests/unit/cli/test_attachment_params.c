@@ -122,7 +122,7 @@ TEST(mistakes_in_a_file_are_named_without_its_secrets)
     ck_assert_int_eq(read_saved("", 0, &p), 0);
 }
 
-TEST(uris_are_checked_before_anybody_is_asked)
+TEST(uris_are_checked_before_any_request)
 {
     char scheme[16];
     ck_assert_int_eq(attachment_uri_check("s3://b", scheme, sizeof(scheme), why, sizeof(why)), 0);

@@ -259,7 +259,7 @@ TEST(a_table_that_flows_and_has_no_rows_is_a_document_too)
     }
 }
 
-TEST(who_adds_rows_is_told_that_the_stream_takes_no_more)
+TEST(who_adds_rows_is_notified_that_the_stream_takes_no_more)
 {
     FILE *f = fopen("/dev/full", "we");
     struct out *o = out_table(columns, array_size(columns));

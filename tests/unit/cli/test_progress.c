@@ -59,7 +59,7 @@ TEST(no_width_is_exceeded_and_the_percentage_goes_last)
     ck_assert_str_eq(line(&v, PROGRESS_LIVE, 30, false, true), " 50%  1.50/3.00 GiB  7 failed");
 }
 
-TEST(colour_is_used_only_when_asked_for)
+TEST(colour_is_used_only_on_request)
 {
     struct progress_view v = half;
     v.failed = 1;

@@ -293,12 +293,12 @@ TEST(a_mutation_is_executed_once)
     with_trouble(NONE, 0, 10);
 }
 
-TEST(who_does_not_lead_is_asked_again)
+TEST(a_request_to_a_master_that_does_not_lead_is_retried)
 {
     with_trouble(NOT_LEADER, 3, 10);
 }
 
-TEST(who_is_busy_is_asked_again)
+TEST(a_request_to_a_busy_master_is_retried)
 {
     with_trouble(BUSY, 5, 10);
 }
@@ -365,7 +365,7 @@ static int open_and_give_up(enum curvine_op op, bool cancel)
     return r;
 }
 
-TEST(a_handle_whose_answer_came_too_late_is_given_back)
+TEST(a_handle_whose_response_came_too_late_is_given_back)
 {
     open_both();
     atomic_store(&master.hold_opens, true);
@@ -427,7 +427,7 @@ static void close_two(void)
     master_stop(&second);
 }
 
-TEST(another_leader_is_found_and_asked_under_the_same_session)
+TEST(another_leader_is_found_and_used_under_the_same_session)
 {
     open_two();
     for (int i = 0; i < 6; i++) { /* each is silent once */
@@ -481,7 +481,7 @@ static void on_many(struct curvine_request *q)
     atomic_fetch_add(&many_done, 1);
 }
 
-TEST(more_mutations_than_slots_wait_their_turn)
+TEST(more_mutations_than_slots_wait_for_a_slot)
 {
     open_both();
     atomic_store(&master.trouble, BREAK_AFTER);

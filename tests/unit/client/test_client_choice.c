@@ -69,7 +69,7 @@ TEST(the_last_of_many_workers_serves_every_block)
     end_file(cv, file);
 }
 
-TEST(a_worker_in_maintenance_is_asked_only_when_no_other_answers)
+TEST(a_worker_in_maintenance_is_used_only_when_no_other_responds)
 {
     rig_start(&rig, 2, 1, false);
     rig.workers[0].avoid = WORKER_AVOID_LEAVING;

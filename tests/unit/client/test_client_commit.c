@@ -90,7 +90,7 @@ TEST(files_are_opened_again_for_a_leader_that_knows_no_handles)
 }
 
 /* The same where the leader takes handles of the one before: nothing is opened again. */
-TEST(handles_are_told_to_a_new_leader)
+TEST(handles_are_reported_to_a_new_leader)
 {
     rig_start(&rig, 1, 1, true);
     rig.takes_handles = true;
@@ -113,7 +113,7 @@ TEST(handles_are_told_to_a_new_leader)
 }
 
 /* Early answers, and then another generation: what was written since the last fsync may be gone. Told once. */
-TEST(fsync_says_that_what_was_answered_early_may_be_lost)
+TEST(fsync_says_that_what_was_acknowledged_early_may_be_lost)
 {
     rig_start(&rig, 1, 1, true);
     rig.acks_early = true;
@@ -143,7 +143,7 @@ TEST(fsync_says_that_what_was_answered_early_may_be_lost)
     rig_stop(&rig);
 }
 
-TEST(fsync_asks_for_a_majority_where_answers_leave_before_it)
+TEST(fsync_requests_a_majority_where_responses_leave_before_it)
 {
     for (int early = 0; early < 2; early++) {
         rig_start(&rig, 1, 1, true);
@@ -312,7 +312,7 @@ TEST(a_layout_that_comes_while_inline_content_moves_to_a_block_takes_nothing_awa
 }
 
 /* What the master says of the block meanwhile has the new epoch, and not what was written under the old one. */
-TEST(a_layout_between_a_grant_and_its_answer_takes_nothing_away)
+TEST(a_layout_between_a_grant_and_its_response_takes_nothing_away)
 {
     rig_start(&rig, 1, 1, true);
     struct curvine *cv = rig_client(&rig);
@@ -380,7 +380,7 @@ TEST(what_was_written_after_another_host_truncated_the_file_is_not_lost_in_silen
     end_file(cv, f);
 }
 
-TEST(each_handle_is_told_once_that_what_was_written_is_lost)
+TEST(each_handle_is_notified_once_that_what_was_written_is_lost)
 {
     rig_start(&rig, 1, 1, true);
     struct curvine *cv = rig_client(&rig);
@@ -414,7 +414,7 @@ TEST(each_handle_is_told_once_that_what_was_written_is_lost)
     end_file(cv, f);
 }
 
-TEST(an_error_that_nobody_was_told_waits_for_who_opens_next)
+TEST(an_error_that_was_reported_to_nobody_waits_for_the_next_open)
 {
     rig_start(&rig, 1, 1, true);
     struct curvine *cv = rig_client(&rig);
@@ -669,7 +669,7 @@ TEST(fsync_of_older_data_fails_while_its_worker_is_down_and_not_when_it_is_out)
     end_file(cv, f);
 }
 
-TEST(fsync_tells_once_that_a_workers_host_restarted_since_the_first_write)
+TEST(fsync_reports_once_that_a_workers_host_restarted_since_the_first_write)
 {
     rig_start(&rig, 1, 1, true);
     struct curvine *cv = rig_client(&rig);

@@ -366,7 +366,7 @@ TEST(what_is_written_to_a_worker_of_this_host_goes_by_shared_memory)
     rig_stop(&rig);
 }
 
-TEST(shared_memory_of_a_connection_that_broke_is_asked_for_anew)
+TEST(shared_memory_of_a_connection_that_broke_is_requested_again)
 {
     rig_start(&rig, 1, 1, true);
     rig.workers[0].lends = true;

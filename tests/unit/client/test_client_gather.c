@@ -106,7 +106,7 @@ TEST(a_writer_may_go_on_after_it_has_set_the_mtime)
     ck_assert_uint_gt(rig.files[0].mtime_ns, 12345);
 }
 
-TEST(the_master_hears_of_no_byte_that_the_worker_lacks)
+TEST(the_master_learns_of_no_byte_that_the_worker_lacks)
 {
     struct curvine_file *f = begin(O_RDWR, UINT32_MAX);
     int commits = rig.requested[MSG_write_commit & 0xff];
@@ -151,7 +151,7 @@ TEST(close_reports_what_is_lost_and_commits_what_came_before)
     end_file(cv, f);
 }
 
-TEST(a_file_that_has_lost_answered_writes_is_never_published)
+TEST(a_file_that_has_lost_acknowledged_writes_is_never_published)
 {
     struct curvine_file *f = begin(O_RDWR, UINT32_MAX);
     ck_ok(put(f, 0, 10000));

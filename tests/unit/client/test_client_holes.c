@@ -44,7 +44,7 @@ TEST(allocating_is_one_request_a_block_to_each_replica)
     ck_assert_uint_eq(rig.files[0].size, (5 << 20) + 100);
 }
 
-TEST(allocating_for_want_of_room_changes_nothing)
+TEST(allocating_for_want_of_space_changes_nothing)
 {
     struct curvine *cv;
     struct curvine_file *f = begin(&cv, 1);
@@ -181,7 +181,7 @@ static uint64_t seek(struct curvine_file *f, enum curvine_whence whence, uint64_
     return r ? UINT64_MAX : at;
 }
 
-TEST(what_cannot_be_told_is_data)
+TEST(an_unknown_range_is_data)
 {
     struct curvine *cv;
     struct curvine_file *f = begin(&cv, 1);

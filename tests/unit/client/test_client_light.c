@@ -109,7 +109,7 @@ TEST(damage_on_the_way_and_a_busy_worker_lead_to_the_general_path)
     end_file(cv, NULL);
 }
 
-TEST(a_replaced_object_is_asked_for_only_once)
+TEST(a_replaced_object_is_requested_only_once)
 {
     begin(false);
     struct curvine_file *f = open_light();

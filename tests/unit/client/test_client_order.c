@@ -148,7 +148,7 @@ static int refuse_held_grant(void *arg)
 }
 
 /* If the write outlived the first grant, it would ask for a second one, and get it. */
-TEST(a_grant_that_gets_no_answer_does_not_extend_the_deadline_of_its_write)
+TEST(a_grant_that_gets_no_response_does_not_extend_the_deadline_of_its_write)
 {
     struct write w;
     begin(0);
@@ -182,7 +182,7 @@ static int answer_held(void *arg)
 }
 
 /* A new leader does not know our grant, and gives another epoch. The first contact under it cuts the block to what was acknowledged. */
-TEST(a_piece_that_is_acknowledged_after_a_new_epoch_has_cut_it_off_goes_again)
+TEST(a_piece_that_is_acknowledged_after_a_new_epoch_has_truncated_it_goes_again)
 {
     struct write slow;
     begin(0);

@@ -117,7 +117,7 @@ TEST(a_new_generation_alone_costs_one_read_by_messages)
 }
 
 /* The first half is being read again when the cut comes. With marks, that would begin anew for the new epoch. */
-TEST(a_read_ends_at_a_cut_that_comes_while_it_is_read_again)
+TEST(a_read_ends_at_a_truncation_that_comes_while_it_is_read_again)
 {
     const uint32_t size = RIG_BLOCK - 1000;
     begin_with(false);

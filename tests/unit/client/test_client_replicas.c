@@ -94,7 +94,7 @@ TEST(a_commit_that_covers_a_failed_write_unsettles_the_row)
     end_file(cv, f);
 }
 
-TEST(a_writer_tells_workers_and_the_master_which_version_was_acknowledged)
+TEST(a_writer_reports_to_workers_and_the_master_which_version_was_acknowledged)
 {
     begin(false);
     ck_assert_uint_eq(first->min_epoch, 0);

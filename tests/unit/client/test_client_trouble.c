@@ -24,7 +24,7 @@ static void with_trouble(uint16_t type, int error, int times, bool local, unsign
     end_file(cv, f);
 }
 
-TEST(a_worker_that_breaks_connections_is_asked_again)
+TEST(a_worker_that_breaks_connections_gets_a_retry)
 {
     static const uint16_t types[] = {MSG_block_read, MSG_block_open, MSG_block_fill, MSG_block_write, MSG_block_sync};
     for (unsigned local = 0; local < 2; local++)
@@ -32,19 +32,19 @@ TEST(a_worker_that_breaks_connections_is_asked_again)
             with_trouble(types[i], -CV_CLOSED, 2, local, 2);
 }
 
-TEST(a_worker_that_is_busy_is_asked_again)
+TEST(a_worker_that_is_busy_gets_a_retry)
 {
     static const uint16_t types[] = {MSG_block_read, MSG_block_open, MSG_block_fill, MSG_block_write, MSG_block_sync};
     for (unsigned i = 0; i < array_size(types); i++)
         with_trouble(types[i], -CV_BUSY, 3, i % 2, 1);
 }
 
-TEST(a_stale_grant_is_asked_for_again_once)
+TEST(a_stale_grant_is_requested_again_once)
 {
     with_trouble(MSG_block_write, -CV_STALE_EPOCH, 1, true, 1);
 }
 
-TEST(damage_on_the_way_is_noticed_and_the_data_asked_for_again)
+TEST(damage_on_the_way_is_noticed_and_the_data_requested_again)
 {
     with_trouble(0, 0, 1, false, 1);
 }
@@ -154,7 +154,7 @@ TEST_TIMEOUT(a_session_that_may_be_over_reads_by_messages, 60)
 }
 
 /* A power cut takes the end of a block. A reader on the worker's host opens the rest, and only then does the writer commit. */
-TEST(what_another_host_commits_later_is_read_only_after_the_worker_has_heard_its_length)
+TEST(what_another_host_commits_later_is_read_only_after_the_worker_has_received_its_length)
 {
     static uint8_t bytes[300000], back[sizeof(bytes)];
     struct rig_worker *w = &rig.workers[0];
@@ -206,7 +206,7 @@ TEST(a_read_waits_for_a_replica_when_the_other_one_is_damaged)
 }
 
 /* A layout is asked for with a deadline of its own, which is not that of who needs it. */
-TEST_TIMEOUT(a_write_outlives_a_layout_that_nobody_answers, 30)
+TEST_TIMEOUT(a_write_outlives_a_layout_request_without_a_response, 30)
 {
     rig_start(&rig, 1, 1, true);
     struct curvine *cv = rig_client(&rig);

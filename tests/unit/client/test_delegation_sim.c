@@ -464,7 +464,7 @@ static void holds_with(const char *bounds)
     ck_assert_uint_gt(answered_early, seeds * 20);
 }
 
-TEST_TIMEOUT(every_answer_is_the_one_that_a_leader_would_give, 300)
+TEST_TIMEOUT(every_response_is_the_one_that_a_leader_would_give, 300)
 {
     holds_with("own_log_bytes=131072");
 }

@@ -280,7 +280,7 @@ static void holds_with(const char *bounds)
     ck_assert_uint_gt(hits, 100);
 }
 
-TEST(no_view_shows_what_an_answered_change_has_outdated)
+TEST(no_view_shows_what_an_acknowledged_change_has_outdated)
 {
     holds_with("meta_lease_holders=64");
 }

@@ -245,7 +245,7 @@ static void *play_reload(void *arg)
     return NULL;
 }
 
-TEST(a_reload_applies_what_is_live_names_the_rest_and_survives_a_bad_file)
+TEST(a_reload_applies_the_dynamic_options_names_the_rest_and_survives_a_bad_file)
 {
     listen_for_notices();
     struct daemon *d cleanup(daemon_free_p) = start(write_file("c.yaml", "log:\n  level: warn\n"));
@@ -267,7 +267,7 @@ static void *play_service_manager(void *arg)
     return NULL;
 }
 
-TEST(the_service_manager_hears_ready_watchdog_reload_and_stop)
+TEST(the_service_manager_receives_ready_watchdog_reload_and_stop)
 {
     listen_for_notices();
     setenv("WATCHDOG_USEC", "30000", 1);
@@ -305,7 +305,7 @@ static int child(const char *const *argv, char *out, size_t size)
 
 #define ARGS(...) ((const char *const[]){__VA_ARGS__, NULL})
 
-TEST(the_command_line_is_answered_and_mistakes_exit_with_2)
+TEST(the_command_line_is_handled_and_mistakes_exit_with_2)
 {
     char out[16384];
     char *bad = write_file("bad.yaml", "cluster:\n  nam: x\n  io: warp\n");

@@ -69,7 +69,7 @@ TEST(counters_of_all_threads_are_summed_also_of_those_that_ended)
                                        "curvine_fake_requests_total{op=\"put\"} 9\n");
 }
 
-TEST(gauges_are_asked_for_at_the_scrape_and_absent_when_nobody_knows_them)
+TEST(gauges_are_read_at_the_scrape_and_absent_when_nobody_knows_them)
 {
     struct metrics *m cleanup(metrics_free_p) = NULL;
     struct fake_metrics *a;

@@ -184,7 +184,7 @@ TEST(hosts_addresses_and_paths_are_held_against_their_form)
 }
 
 /* libyaml notices later, elsewhere, or not at all. */
-TEST(broken_yaml_is_told_by_line_and_cause)
+TEST(broken_yaml_is_reported_by_line_and_cause)
 {
     static const struct {
         const char *yaml, *said;

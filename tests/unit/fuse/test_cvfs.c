@@ -49,7 +49,7 @@ static bool says_enoent(struct curvine_request *q)
     return true;
 }
 
-TEST(unknown_operations_are_answered_enosys)
+TEST(unknown_operations_get_enosys)
 {
     fake.response = says_enoent;
     start_rig();

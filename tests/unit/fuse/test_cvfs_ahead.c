@@ -74,7 +74,7 @@ TEST(names_looked_up_in_order_come_in_pages)
     cvfs_ahead_fini(&ahead);
 }
 
-TEST(names_looked_up_at_random_are_asked_for_alone)
+TEST(names_looked_up_at_random_are_requested_alone)
 {
     begin(60000);
     for (uint32_t i = 0; i < NAMES; i++)
@@ -84,7 +84,7 @@ TEST(names_looked_up_at_random_are_asked_for_alone)
     cvfs_ahead_fini(&ahead);
 }
 
-TEST(a_page_that_may_not_be_believed_is_not_asked_for_again_and_again)
+TEST(a_page_that_may_not_be_believed_is_not_requested_again_and_again)
 {
     begin(0);
     for (uint32_t i = 0; i < NAMES; i++)
@@ -94,7 +94,7 @@ TEST(a_page_that_may_not_be_believed_is_not_asked_for_again_and_again)
     cvfs_ahead_fini(&ahead);
 }
 
-TEST(after_a_change_of_the_directory_a_page_answers_nothing)
+TEST(after_a_change_of_the_directory_a_page_serves_nothing)
 {
     struct cvfs_ahead_response a;
     char text[16];

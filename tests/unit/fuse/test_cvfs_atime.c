@@ -36,7 +36,7 @@ TEST(what_was_read_is_noted_until_the_master_knows)
     free(a.table);
 }
 
-TEST(whoever_stops_tells_what_was_read)
+TEST(a_mount_that_stops_reports_what_was_read)
 {
     enum { INODES = 1000 };
     struct cvfs_atimes a = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};

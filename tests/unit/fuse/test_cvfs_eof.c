@@ -21,7 +21,7 @@ static bool is_answered(uint64_t offset, uint32_t asked, uint32_t got)
     return cvfs_eof_short_read(&e, offset, asked, got, 1) == 0;
 }
 
-TEST(a_read_of_the_end_that_the_kernel_knows_is_always_answered)
+TEST(a_read_of_the_end_that_the_kernel_knows_is_always_served)
 {
     cvfs_eof_init(&e, MIB + 5, false);
     cvfs_eof_drop_begin(&e, 0, 1);

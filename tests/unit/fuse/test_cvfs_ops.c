@@ -104,7 +104,7 @@ static bool found_something(struct curvine_request *q)
 }
 
 /* The kernel looks again and finds what another host made there. */
-TEST(creating_over_what_is_no_file_has_the_kernel_look_again)
+TEST(creating_over_what_is_no_file_has_the_kernel_look_it_up_again)
 {
     static const struct fuse_create_in in = {.flags = O_CREAT | O_RDWR, .mode = S_IFREG | 0644};
     fake.response = found_something;
@@ -153,7 +153,7 @@ static void ask_xattr(const char *name, int asked)
 }
 
 /* The kernel asks before the first write to each file. */
-TEST(a_file_without_extended_attributes_is_not_asked_for_its_capabilities)
+TEST(a_file_without_extended_attributes_costs_no_request_for_its_capabilities)
 {
     struct fuse_setxattr_in set = {0};
     fake.response = counts_xattr;
@@ -241,7 +241,7 @@ TEST(an_open_counts_a_write_that_has_ended_since_the_library_took_the_size)
     stop_rig();
 }
 
-TEST(reads_are_answered_from_mapped_pieces)
+TEST(reads_are_served_from_mapped_pieces)
 {
     mapped = malloc(100);
     memset(mapped, 9, 100);
@@ -304,7 +304,7 @@ TEST(pieces_whose_generation_has_changed_are_read_elsewhere)
 
 /* To the kernel an answer that it cannot copy is one, and ends the request with EIO. So nothing is answered from a mapping: its
  * file may be cut, to nothing or within the page, before or while it is read. */
-TEST(a_mapped_file_that_is_cut_is_read_elsewhere)
+TEST(a_mapped_file_that_is_truncated_is_read_elsewhere)
 {
     static const off_t lengths[] = {100, 99, 0};
     static const uint8_t expected[] = {9, 7, 7};
@@ -460,7 +460,7 @@ static bool counts_syncs(struct curvine_request *q)
 }
 
 /* The kernel sends an FSYNC after writes through the page cache only. */
-TEST(a_synchronous_write_around_the_page_cache_is_synced_before_it_is_answered)
+TEST(a_synchronous_write_around_the_page_cache_is_synced_before_it_is_acknowledged)
 {
     static const struct {
         uint32_t opened, flags, write_flags;

@@ -90,7 +90,7 @@ TEST(nodes_with_holes_that_may_be_mapped_are_read_anew)
     cvfs_nodes_fini(&n);
 }
 
-TEST(a_directory_is_uncached_for_its_answers_and_leaves_no_entry)
+TEST(a_directory_is_uncached_for_its_responses_and_leaves_no_entry)
 {
     static struct cvfs_nodes n;
     ck_assert_int_eq(cvfs_nodes_init(&n), 0);

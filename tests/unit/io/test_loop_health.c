@@ -33,7 +33,7 @@ static void expect_health(int r, const char *name)
     }
 }
 
-TEST(a_loop_that_hangs_is_named_until_it_turns_again)
+TEST(a_loop_that_hangs_is_named_until_it_iterates_again)
 {
     struct loop *well, *ill;
     ck_assert_int_eq(loop_new(&(struct loop_options){.name = "well"}, &well), 0);

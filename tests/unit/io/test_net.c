@@ -47,7 +47,7 @@ TEST(net_refuses_what_is_no_address)
     ck_assert_int_eq(net_resolve("127.0.0.1:80", 0, &a, 1), 1);
 }
 
-TEST(net_listen_tells_when_somebody_listens_there)
+TEST(net_listen_reports_when_somebody_listens_there)
 {
     struct net_address a;
     int one, two;
@@ -121,7 +121,7 @@ TEST(net_knows_who_is_at_the_other_end_of_a_unix_socket)
     close(fd[0]);
 }
 
-TEST(net_takes_no_more_descriptors_than_asked_for)
+TEST(net_takes_no_more_descriptors_than_requested)
 {
     int fd[2], pair[2], got[2];
     char byte = 'x';

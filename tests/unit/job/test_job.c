@@ -10,7 +10,7 @@
 #include "job/job_run.h"
 #include "job/job_why.h"
 
-TEST(job_paths_come_back_and_a_cut_list_is_refused)
+TEST(job_paths_come_back_and_a_truncated_list_is_refused)
 {
     static const char *const given[] = {"/a/bc", "/a/b", "", "/a/b", "/a/bcd"};
     struct job_paths p = {0};

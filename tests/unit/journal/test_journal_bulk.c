@@ -235,7 +235,7 @@ static void whole_bytes(uint64_t expected)
 
 /* ---- receiving ---- */
 
-TEST(receiver_asks_for_every_byte_once_and_puts_the_state_in_its_place)
+TEST(receiver_requests_every_byte_once_and_puts_the_state_in_its_place)
 {
     rig_start(0);
     connect_to_it();
@@ -319,7 +319,7 @@ TEST(receiver_fetches_a_wrong_file_again_and_gives_the_source_up_the_third_time)
     rig_stop();
 }
 
-TEST(receiver_ends_a_connection_that_sends_what_was_not_asked_for)
+TEST(receiver_ends_a_connection_that_sends_what_was_not_requested)
 {
     const uint64_t size = MANIFEST_CHUNK + 2 * BULK_PIECE + 5;
     static uint8_t big[BULK_PIECE + 1];
@@ -456,7 +456,7 @@ static void hear_piece(uint32_t file, uint64_t offset, uint32_t n)
     ck_assert_uint_eq(head.aux, crc32c(0, content[file] + offset, n));
 }
 
-TEST(source_gives_the_manifest_and_any_bytes_of_its_files_in_the_order_asked_for)
+TEST(source_gives_the_manifest_and_any_bytes_of_its_files_in_the_order_requested)
 {
     rig_start(0);
     make_checkpoint();
@@ -491,7 +491,7 @@ TEST(source_says_that_a_checkpoint_is_not_here_any_more)
     rig_stop();
 }
 
-TEST(source_ends_a_connection_that_asks_for_what_is_not_there)
+TEST(source_ends_a_connection_that_requests_what_is_not_there)
 {
     const uint64_t size = MANIFEST_CHUNK + 2 * BULK_PIECE + 5;
     const struct msg_bulk_need cases[] = {
@@ -521,7 +521,7 @@ static int set_rate(void *arg)
     return 0;
 }
 
-TEST(source_sends_at_its_rate_which_may_change_meanwhile_and_bounds_what_is_asked_of_it)
+TEST(source_sends_at_its_rate_which_may_change_meanwhile_and_bounds_what_is_requested_of_it)
 {
     static const uint64_t free_rate = 0;
     rig_start(1);

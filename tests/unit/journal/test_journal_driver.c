@@ -349,7 +349,7 @@ TEST(a_voter_that_was_away_is_fed_from_disk)
     compare_logs(last);
 }
 
-TEST(what_a_cut_off_leader_appended_is_truncated_and_told)
+TEST(what_a_cut_off_leader_appended_is_truncated_and_reported)
 {
     start_all();
     struct node *old = wait_leader(NULL);
@@ -385,7 +385,7 @@ static int has_read(void *arg)
     return ((struct node *)arg)->read_index != 0;
 }
 
-TEST(leadership_is_handed_over_and_reads_are_answered)
+TEST(leadership_is_handed_over_and_reads_are_served)
 {
     start_all();
     struct node *l = wait_leader(NULL);

@@ -90,7 +90,7 @@ static void expect_end(struct link_client *c)
     link_client_close(c);
 }
 
-TEST(a_master_is_welcomed_and_told_what_it_lacks)
+TEST(a_master_is_welcomed_and_sent_what_it_lacks)
 {
     struct journal *j = format_and_start();
     struct link_client c = attach(0);
@@ -118,7 +118,7 @@ static void note_entry(void *arg, const struct rec_link_entry *e, const uint8_t 
     }
 }
 
-TEST(proposals_are_numbered_made_durable_and_told_again_to_the_next_master)
+TEST(proposals_are_numbered_made_durable_and_sent_again_to_the_next_master)
 {
     struct journal *j = format_and_start();
     struct link_client c = attach(0);
@@ -355,7 +355,7 @@ TEST(a_slow_master_gets_no_more_than_the_window_and_old_entries_come_from_disk)
     j = journal_stop(j);
 }
 
-TEST(a_master_behind_the_beginning_of_the_log_is_told_that_it_needs_a_state)
+TEST(a_master_behind_the_beginning_of_the_log_is_notified_that_it_needs_a_state)
 {
     set_options();
     format_single();
@@ -370,7 +370,7 @@ TEST(a_master_behind_the_beginning_of_the_log_is_told_that_it_needs_a_state)
     j = journal_stop(j);
 }
 
-TEST(reads_and_administration_are_answered)
+TEST(reads_and_administration_get_responses)
 {
     struct journal *j = format_and_start();
     struct link_client c = attach(0);
@@ -446,7 +446,7 @@ static void wait_disk(struct link_client *c, uint8_t flags)
     }
 }
 
-TEST(a_master_without_room_refuses_at_once_when_it_is_the_only_one_and_leads_on)
+TEST(a_master_without_space_refuses_at_once_when_it_is_the_only_one_and_leads_on)
 {
     struct journal *j = format_and_start();
     struct link_client c = attach(0);

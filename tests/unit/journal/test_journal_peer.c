@@ -546,7 +546,7 @@ static int channel_names(void)
     return strcmp(peer_channel_name(PEER_CONTROL), "control") != 0 || strcmp(peer_channel_name(200), "unknown") != 0;
 }
 
-TEST(answers_that_do_not_fit_are_refused_by_the_dialer)
+TEST(responses_that_do_not_fit_are_refused_by_the_dialer)
 {
     struct journal_self self = {.cluster = test_cluster, .node = 5, .incarnation = 3, .address = "x:1"};
     struct journal_self there = {.cluster = test_cluster, .node = 6, .incarnation = 3, .address = "x:2"};

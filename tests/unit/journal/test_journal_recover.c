@@ -248,7 +248,7 @@ TEST(rejoining_leaves_an_empty_log_under_a_new_id)
     journal_store_free(s);
 }
 
-TEST(rejoining_begins_again_wherever_it_was_cut_short)
+TEST(rejoining_begins_again_wherever_it_was_interrupted)
 {
     /* The steps: rejoin/ made; log -> log.old; the mark; rejoin/log -> log; log.old removed. */
     static const char *const cut[] = {
@@ -341,7 +341,7 @@ static int tail(const char *dir, uint64_t *from, bool cut)
     return r;
 }
 
-TEST(a_hole_behind_commit_and_mark_can_be_cut_off_and_nothing_else)
+TEST(a_hole_behind_commit_and_mark_can_be_truncated_and_nothing_else)
 {
     const char *dir = test_dir("a");
     uint64_t from;
@@ -372,7 +372,7 @@ TEST(a_hole_behind_commit_and_mark_can_be_cut_off_and_nothing_else)
     ck_assert_int_eq(tail(dir, &from, true), -EPERM);
 }
 
-TEST(a_hole_in_what_is_known_committed_is_not_cut_off)
+TEST(a_hole_in_what_is_known_committed_is_not_truncated)
 {
     const char *dir = test_dir("a");
     uint64_t from;

@@ -47,7 +47,7 @@ static const char *listing(const struct import_flat *f, const char *prefix)
     return p && flat_page_list(p, text_of(prefix), &op, print_entry) == 0 ? op.message : "unknown";
 }
 
-TEST(a_page_answers_only_for_directories_that_it_has_completely)
+TEST(a_page_serves_only_directories_that_it_has_completely)
 {
     struct import_flat f;
     import_flat_init(&f);
@@ -71,7 +71,7 @@ TEST(a_page_answers_only_for_directories_that_it_has_completely)
     import_flat_fini(&f);
 }
 
-TEST(the_oldest_page_makes_room)
+TEST(the_oldest_page_makes_space)
 {
     struct import_flat f;
     bounds_lower("master_flat_pages=1");

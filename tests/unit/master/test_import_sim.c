@@ -451,7 +451,7 @@ static uint64_t number_from(const char *variable, uint64_t usual)
     return getenv(variable) ? strtoull(getenv(variable), NULL, 10) : usual;
 }
 
-TEST_TIMEOUT(random_programs_get_right_answers, 600)
+TEST_TIMEOUT(random_programs_get_right_responses, 600)
 {
     uint64_t trace = 0;
     for (uint64_t seed = number_from("SEED", 1), left = amount_from("SEEDS", 30); left--; seed++) {
@@ -462,7 +462,7 @@ TEST_TIMEOUT(random_programs_get_right_answers, 600)
     printf("a hash of all requests, which a reshaping must keep: %016" PRIx64 "\n", trace);
 }
 
-TEST_TIMEOUT(random_programs_get_right_answers_while_names_are_forgotten, 600)
+TEST_TIMEOUT(random_programs_get_right_responses_while_names_are_forgotten, 600)
 {
     uint64_t forgotten = 0;
     for (uint64_t seed = number_from("SEED", 1), left = amount_from("SEEDS", 20); left--; seed++) {

@@ -58,7 +58,7 @@ TEST(master_keeps_its_state_over_a_restart)
 }
 
 /* Also errors and "no such name" wait for what they rest on. */
-TEST(master_answers_nothing_that_may_still_vanish)
+TEST(master_acknowledges_nothing_that_may_still_vanish)
 {
     struct cluster k;
     cluster_init(&k);

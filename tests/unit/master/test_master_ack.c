@@ -45,7 +45,7 @@ static uint64_t lost(struct cluster *k)
     return metric(k, "curvine_master_lost_acked_ops_total");
 }
 
-TEST(ack_applied_answers_at_once_but_what_asks_for_more)
+TEST(ack_applied_responds_at_once_unless_a_request_needs_more)
 {
     struct cluster k;
     begin(&k, ACK_APPLIED);
@@ -116,7 +116,7 @@ TEST(ack_applied_needs_a_lease)
     cluster_fini(&k);
 }
 
-TEST(ack_applied_counts_what_a_new_leader_cut)
+TEST(ack_applied_counts_what_a_new_leader_truncated)
 {
     struct cluster k;
     begin(&k, ACK_APPLIED);
@@ -179,7 +179,7 @@ TEST(ack_applied_finds_in_the_log_what_a_lost_link_had_sent)
     cluster_fini(&k);
 }
 
-TEST(ack_local_answers_when_our_disk_has_it_and_counts_losses)
+TEST(ack_local_responds_when_our_disk_has_it_and_counts_losses)
 {
     struct cluster k;
     begin(&k, ACK_LOCAL);
@@ -204,7 +204,7 @@ TEST(ack_local_answers_when_our_disk_has_it_and_counts_losses)
 }
 
 /* A hundred times answered early, told committed: nothing is lost, nothing stays behind. */
-TEST(ack_early_answers_are_forgotten_when_they_are_committed)
+TEST(ack_early_responses_are_forgotten_when_they_are_committed)
 {
     struct cluster k;
     begin(&k, ACK_APPLIED);

@@ -103,7 +103,7 @@ TEST(a_second_host_confirms_the_time_since_the_last_change)
     ck_assert_uint_eq(master_clock_state(&c, now).doubt_ns, 0);
 }
 
-TEST(workers_hear_that_an_outvoted_leader_has_dated_files_back)
+TEST(workers_learn_that_an_outvoted_leader_has_dated_files_back)
 {
     lead(TRUE + 100 * S, -(int64_t)DAY);
     run_for(10, -(int64_t)DAY);

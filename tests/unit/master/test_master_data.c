@@ -51,7 +51,7 @@ static uint64_t renewed_map_version(struct caller *c)
     return answer.map_version;
 }
 
-TEST(master_knows_its_workers_and_tells_clients)
+TEST(master_knows_its_workers_and_reports_them_to_clients)
 {
     struct cluster k;
     cluster_init(&k);
@@ -130,7 +130,7 @@ static void register_and_store(struct cluster *k, struct caller *worker)
     settle(k);                      /* in case that entry was another */
 }
 
-TEST(master_that_leads_anew_asks_workers_to_register_again)
+TEST(master_that_leads_anew_has_workers_register_again)
 {
     struct cluster k;
     cluster_init(&k);
@@ -230,7 +230,7 @@ static int grant(struct caller *c, uint64_t inode, uint64_t handle, uint64_t *re
 }
 
 /* As libcurvine does: the same session, slot and sequence until somebody takes data. */
-TEST(master_grants_what_is_asked_again_under_the_same_number_once_a_worker_is_there)
+TEST(master_grants_what_is_requested_again_under_the_same_number_once_a_worker_is_there)
 {
     struct cluster k;
     cluster_init(&k);
@@ -253,7 +253,7 @@ TEST(master_grants_what_is_asked_again_under_the_same_number_once_a_worker_is_th
     cluster_fini(&k);
 }
 
-TEST(master_places_new_blocks_and_tells_what_to_drop)
+TEST(master_places_new_blocks_and_reports_what_to_drop)
 {
     struct cluster k;
     cluster_init(&k);
@@ -389,7 +389,7 @@ static int attachment_remove(struct caller *c, uint32_t attachment)
     return finish(ask(c, MSG_attachment_remove, &m));
 }
 
-TEST(master_attaches_what_answers_and_says_why_not)
+TEST(master_attaches_what_responds_and_says_why_not)
 {
     struct cluster k;
     char uri[200];
@@ -424,7 +424,7 @@ TEST(master_attaches_what_answers_and_says_why_not)
     cluster_fini(&k);
 }
 
-TEST(master_tells_workers_where_data_comes_from_and_clients_no_secrets)
+TEST(master_gives_workers_the_source_of_data_and_clients_no_secrets)
 {
     struct cluster k;
     char uri[200];
@@ -678,7 +678,7 @@ TEST(master_finds_names_of_an_under_file_system)
     cluster_fini(&k);
 }
 
-TEST(master_looks_anew_when_an_object_is_another_one)
+TEST(master_refreshes_when_an_object_is_another_one)
 {
     struct cluster k;
     struct ufs_dir u;

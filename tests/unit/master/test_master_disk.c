@@ -12,7 +12,7 @@
 #include "base/cleanup.h"
 #include "master/master_supervisor.h"
 
-TEST(disk_low_is_told_to_the_journal_and_nothing_is_refused_before_that_says_so)
+TEST(disk_low_is_reported_to_the_journal_and_nothing_is_refused_before_that_says_so)
 {
     struct cluster k;
     cluster_init(&k);
@@ -34,7 +34,7 @@ TEST(disk_low_is_told_to_the_journal_and_nothing_is_refused_before_that_says_so)
     cluster_fini(&k);
 }
 
-TEST(disk_that_has_room_is_told_as_well)
+TEST(disk_that_has_space_is_reported_as_well)
 {
     struct cluster k;
     cluster_init(&k);
@@ -88,7 +88,7 @@ static void ballast(struct cluster *k, uint64_t left)
     close(fd);
 }
 
-TEST(disk_without_room_is_not_written_and_all_is_there_when_there_is_some)
+TEST(disk_without_space_is_not_written_and_all_is_there_when_there_is_some)
 {
     struct cluster k;
     if (!small_disk(&k))

@@ -267,7 +267,7 @@ static struct master_import_stats stats(struct rig *k)
     return s;
 }
 
-TEST(import_asks_for_one_name)
+TEST(import_requests_one_name)
 {
     struct rig k;
     rig_init(&k);
@@ -336,7 +336,7 @@ TEST(import_of_an_empty_directory_says_that_it_is_complete)
     rig_fini(&k);
 }
 
-TEST(import_lists_when_many_single_names_are_asked_for)
+TEST(import_lists_when_many_single_names_are_requested)
 {
     struct rig k;
     rig_init(&k);
@@ -398,7 +398,7 @@ TEST(import_queries_the_store_again_for_a_caller_that_needs_a_later_response)
     rig_fini(&k);
 }
 
-TEST(import_does_not_keep_waiting_who_has_an_old_answer_while_a_store_is_down)
+TEST(import_does_not_keep_waiting_who_has_an_old_result_while_a_store_is_down)
 {
     struct rig k;
     rig_init(&k);
@@ -450,7 +450,7 @@ TEST(import_waits_for_a_name_alone_while_a_long_listing_goes_on)
     rig_fini(&k);
 }
 
-TEST(import_tells_what_the_under_file_system_said)
+TEST(import_reports_what_the_under_file_system_said)
 {
     struct rig k;
     struct buf why = {0};

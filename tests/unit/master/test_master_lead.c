@@ -10,7 +10,7 @@ static struct msg_leader_response leader_in(struct asked *a)
     return answer;
 }
 
-TEST(lead_is_told_to_who_asks_the_wrong_master)
+TEST(lead_is_reported_to_a_client_of_the_wrong_master)
 {
     struct cluster k;
     cluster_init(&k);
@@ -50,7 +50,7 @@ static int ask_as_client_of(struct cluster *k, struct uuid cluster, uint64_t kno
     return r;
 }
 
-TEST(lead_is_not_told_to_a_client_that_has_known_the_leader_of_another_cluster)
+TEST(lead_is_not_reported_to_a_client_that_has_known_the_leader_of_another_cluster)
 {
     const struct uuid other = {{9}};
     struct cluster k;
@@ -77,7 +77,7 @@ static bool finish_who_leads(struct asked *a)
 }
 
 /* Who looks for a leader need not ask again and again: the next one says so when it begins. */
-TEST(lead_is_told_when_it_begins_to_who_waits_for_it)
+TEST(lead_is_reported_when_it_begins_to_who_waits_for_it)
 {
     struct cluster k;
     cluster_init(&k);
@@ -202,7 +202,7 @@ TEST(lead_is_not_claimed_while_the_journal_is_frozen)
 }
 
 /* Without a lease a majority is asked: it costs a round, nothing else. */
-TEST(lead_without_a_lease_answers_when_a_majority_has_confirmed_it)
+TEST(lead_without_a_lease_responds_when_a_majority_has_confirmed_it)
 {
     struct cluster k;
     cluster_init(&k);
@@ -219,7 +219,7 @@ TEST(lead_without_a_lease_answers_when_a_majority_has_confirmed_it)
 }
 
 /* A leader that nobody follows any more: nothing it remembers is told, whether read or found by the apply thread. */
-TEST(lead_that_is_not_confirmed_answers_nothing)
+TEST(lead_that_is_not_confirmed_sends_no_response)
 {
     struct cluster k;
     cluster_init(&k);
@@ -249,7 +249,7 @@ TEST(lead_that_is_not_confirmed_answers_nothing)
 }
 
 /* A confirmation counts for what was read before it was asked for, not for what came later. */
-TEST(lead_is_confirmed_for_what_was_read_before_it_was_asked)
+TEST(lead_is_confirmed_for_what_was_read_before_it_was_requested)
 {
     struct cluster k;
     cluster_init(&k);
@@ -272,7 +272,7 @@ TEST(lead_is_confirmed_for_what_was_read_before_it_was_asked)
 }
 
 /* The lease runs out while a read waits for what it rests on, or comes and goes: all are answered in the end. */
-TEST(lead_answers_everybody_while_leases_come_and_go)
+TEST(lead_responds_to_everybody_while_leases_come_and_go)
 {
     struct cluster k;
     cluster_init(&k);

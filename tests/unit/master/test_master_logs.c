@@ -106,7 +106,7 @@ TEST(slow_operations_beyond_the_rate_are_counted_and_the_oldest_are_dropped)
     ck_assert(!slow_take(&s));
 }
 
-TEST(roster_of_many_asks_for_fewer_check_ins)
+TEST(a_long_process_list_requests_fewer_check_ins)
 {
     enum { PROCESSES = 1000 };
     static struct process_list_entry *entries[PROCESSES];

@@ -167,7 +167,7 @@ TEST_TIMEOUT(a_file_that_may_not_be_read_is_not_damaged, 60)
     cluster_fini(&k);
 }
 
-TEST_TIMEOUT(a_start_refuses_a_file_that_was_cut_although_it_does_not_open_it, 60)
+TEST_TIMEOUT(a_start_refuses_a_file_that_was_truncated_although_it_does_not_open_it, 60)
 {
     struct cluster k;
     struct master_store *s;
@@ -179,7 +179,7 @@ TEST_TIMEOUT(a_start_refuses_a_file_that_was_cut_although_it_does_not_open_it, 6
     cluster_fini(&k);
 }
 
-TEST_TIMEOUT(a_master_finds_a_file_that_cannot_be_opened_although_nobody_asks_for_it, 60)
+TEST_TIMEOUT(a_master_finds_a_file_that_cannot_be_opened_although_nobody_reads_it, 60)
 {
     struct cluster k;
     struct meta_state state;

@@ -103,7 +103,7 @@ TEST(workers_register_live_and_fall_silent)
     master_workers_free(w);
 }
 
-TEST(workers_map_is_only_told_to_who_has_another)
+TEST(workers_map_is_only_sent_to_who_has_another)
 {
     struct master_workers *w = workers_new();
     struct buf texts = {0};
@@ -208,7 +208,7 @@ TEST(workers_map_sends_only_the_parts_that_differ_also_under_a_new_leader)
     master_workers_free(w);
 }
 
-TEST(workers_are_told_what_to_drop_until_they_did)
+TEST(workers_are_sent_what_to_drop_until_they_did)
 {
     struct master_workers *w = workers_new();
     struct buf texts = {0};
@@ -480,7 +480,7 @@ TEST(a_worker_whose_clock_is_ahead_does_not_delete_expired_files)
     master_workers_free(w);
 }
 
-TEST(workers_that_have_not_asked_about_what_they_hold_are_waited_for_unless_they_are_out)
+TEST(workers_that_have_not_queried_what_they_hold_are_waited_for_unless_they_are_out)
 {
     struct master_workers *w = workers_new();
     struct buf texts = {0}, dirs = {0};
@@ -595,7 +595,7 @@ TEST(a_worker_stays_blamed_while_a_client_confirms_it_but_not_for_ever)
     }
 }
 
-TEST(a_refusing_store_is_told_from_a_worker_that_it_refuses)
+TEST(a_refusing_store_is_distinguished_from_a_worker_that_it_refuses)
 {
     struct master_workers *w cleanup(master_workers_free_p) = three_workers();
     uint64_t now = SECOND;

@@ -104,7 +104,7 @@ static uint64_t list_directories(uint64_t parent, uint32_t count)
 }
 
 /* To save time, most sessions fetch only the short second page. A lease covers all pages. */
-TEST(three_thousand_holders_of_a_thousand_directories_take_no_room_in_the_table_and_all_hear_of_a_change)
+TEST(three_thousand_holders_of_a_thousand_directories_take_no_space_in_the_table_and_all_learn_of_a_change)
 {
     begin();
     const uint64_t directory = list_directories(list_directories(top, 1000), CATALOG_PAGE_INODES - 1000);
@@ -259,7 +259,7 @@ static void answer_recall(void)
     leases_acknowledge(&table, h, h->notified);
 }
 
-TEST(a_removal_waits_until_the_holders_have_answered)
+TEST(a_removal_waits_until_the_holders_have_responded)
 {
     const uint64_t file = begin_removal();
     ck_assert_int_eq(SEND(&g, unlink, .parent = top, .name = TEXT("f")), -CV_OWNED);

@@ -275,7 +275,7 @@ TEST(meta_content_grant_is_refused_without_a_handle_that_writes_or_without_worke
     rig_fini(&g);
 }
 
-TEST(meta_content_a_repeated_grant_is_answered_with_its_rows_unless_they_moved_on)
+TEST(meta_content_a_repeated_grant_returns_its_rows_unless_they_moved_on)
 {
     start();
     struct file f = create("f");
@@ -605,7 +605,7 @@ TEST(meta_content_who_leads_again_in_the_same_term_gives_other_handles)
     rig_fini(&g);
 }
 
-TEST(meta_content_commit_asks_for_rows_that_left_memory_before_it_judges)
+TEST(meta_content_commit_requests_rows_that_left_memory_before_it_judges)
 {
     start();
     struct file f = create("f");

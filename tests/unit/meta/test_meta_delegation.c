@@ -212,7 +212,7 @@ static void log_written(uint64_t own, struct rec_lost_block b)
 }
 
 /* The owner reads by a layout of its own, so a replica must not become stale without it. */
-TEST(a_report_about_an_own_directory_calls_it_back_for_the_repair_and_marks_nothing_stale)
+TEST(a_report_about_a_delegated_directory_recalls_it_for_the_repair_and_marks_nothing_stale)
 {
     for (enum replica_cause cause = REPLICA_INTERRUPTED; cause <= REPLICA_MISSING; cause++) {
         struct buf blocks cleanup(buf_fini) = {0};
@@ -334,7 +334,7 @@ TEST(no_user_sends_the_log_of_another)
     rig_fini(g);
 }
 
-TEST(a_full_disk_takes_what_was_answered_and_no_claim)
+TEST(a_full_disk_takes_what_was_acknowledged_and_no_claim)
 {
     rig_init(g, NULL);
     uint64_t own = users_dir("own"), later = users_dir("later");

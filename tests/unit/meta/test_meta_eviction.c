@@ -106,7 +106,7 @@ TEST(an_open_moves_atime_only_where_files_are_evicted)
     rig_fini(&g);
 }
 
-TEST(a_refused_writer_waits_for_room_and_the_deleter_hears_of_it)
+TEST(a_refused_writer_waits_for_space_and_the_deleter_is_notified)
 {
     const uint64_t top = begin();
     for (int i = 0; i < 3; i++, g.wall_ns += 3 * SECOND_NS) {

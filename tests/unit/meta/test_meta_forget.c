@@ -103,7 +103,7 @@ static uint32_t forget_all(void)
     return forgetter_pass(&g, NULL).forgotten;
 }
 
-TEST(unused_files_go_without_drops_and_the_store_is_asked_for_them_again)
+TEST(unused_files_go_without_drops_and_are_requested_from_the_store_again)
 {
     begin();
     const uint64_t first = import(top, 3, true, true);
@@ -315,7 +315,7 @@ TEST(a_directory_goes_when_all_mounts_have_said_that_their_kernels_lack_it)
     end();
 }
 
-TEST(a_new_leader_asks_the_mounts_again)
+TEST(a_new_leader_queries_the_mounts_again)
 {
     begin();
     const uint64_t first = import(top, 10, true, true), mount = become_mount();

@@ -375,7 +375,7 @@ TEST(meta_fresh_lets_only_readers_use_an_unchecked_file)
     rig_fini(&g);
 }
 
-TEST(meta_fresh_gives_the_name_to_a_directory_in_any_order_of_answers)
+TEST(meta_fresh_gives_the_name_to_a_directory_in_any_order_of_responses)
 {
     for (int head_first = 0; head_first < 2; head_first++) {
         const uint64_t top = attached("1m");
@@ -412,7 +412,7 @@ TEST(meta_fresh_checks_a_witness_that_the_path_passes_through)
     rig_fini(&g);
 }
 
-TEST(meta_fresh_never_asks_again_for_a_store_that_does_not_change)
+TEST(meta_fresh_never_refreshes_a_store_that_does_not_change)
 {
     uint64_t top = attached("never");
     import(top, 1 * MS, (struct meta_import_name){.name = TEXT("f"), .size = 5}, true);

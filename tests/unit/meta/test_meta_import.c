@@ -100,7 +100,7 @@ static void expect_unlisted(uint64_t directory, const char *key, const char *nam
     ck_assert(text_equal(g.q.unlisted.name, text_of(name)));
 }
 
-TEST(meta_import_names_that_are_not_listed_are_asked_for)
+TEST(meta_import_names_that_are_not_listed_are_requested)
 {
     uint64_t top = start(0);
     ck_assert_int_eq(look(&g, top, "a"), -CV_NOT_LISTED);
@@ -351,7 +351,7 @@ static void list_all(uint64_t d, const struct meta_import_name *names, uint32_t 
     ck_assert_int_eq(rig_run(&g, &g.q), 0);
 }
 
-TEST(meta_import_tells_what_is_otherwise_there_and_may_leave_it_so)
+TEST(meta_import_reports_what_is_otherwise_there_and_may_leave_it_so)
 {
     uint64_t top = start(ATTACHMENT_WRITABLE);
     struct meta_changes c = {0};
@@ -381,7 +381,7 @@ TEST(meta_import_tells_what_is_otherwise_there_and_may_leave_it_so)
     rig_fini(&g);
 }
 
-TEST(meta_import_changes_of_unseen_names_are_asked_for_first)
+TEST(meta_import_changes_of_unknown_names_are_requested_first)
 {
     uint64_t top = start(ATTACHMENT_WRITABLE);
     ck_assert_int_eq(SEND(&g, mkdir, .parent = top, .name = TEXT("n")), -CV_NOT_LISTED);
@@ -420,7 +420,7 @@ TEST(meta_import_changes_of_unseen_names_are_asked_for_first)
     rig_fini(&g);
 }
 
-TEST(meta_import_tells_whoever_may_read_a_file_which_object_it_is)
+TEST(meta_import_reports_to_whoever_may_read_a_file_which_object_it_is)
 {
     uint64_t top = start(0);
     const struct msg_object_response *o = &g.q.response.object;
@@ -709,7 +709,7 @@ TEST(meta_import_blocks_are_dropped_only_when_they_are_nobodys)
     rig_fini(&g);
 }
 
-TEST(meta_import_blocks_of_grants_that_were_given_up_are_told_at_once)
+TEST(meta_import_blocks_of_grants_that_were_given_up_are_reported_at_once)
 {
     uint64_t top = start(ATTACHMENT_WRITABLE);
     meta_on_place(g.m, place, NULL);
@@ -741,7 +741,7 @@ static bool is_checked(void *arg, uint64_t worker)
     return all_checked;
 }
 
-TEST(meta_import_what_was_given_up_is_known_until_workers_have_asked)
+TEST(meta_import_what_was_given_up_is_known_until_workers_have_queried)
 {
     uint64_t top = start(ATTACHMENT_WRITABLE);
     meta_on_place(g.m, place, NULL);

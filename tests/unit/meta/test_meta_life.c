@@ -141,7 +141,7 @@ TEST(meta_life_evicted_nodes_do_not_matter_to_a_prepared_request)
     rig_fini(&g);
 }
 
-TEST(meta_life_errors_of_the_base_reach_the_caller_and_damage_is_told)
+TEST(meta_life_errors_of_the_base_reach_the_caller_and_damage_is_reported)
 {
     rig_init(&g, NULL);
     uint64_t f = make_file(&g, META_ROOT, "f");
@@ -195,7 +195,7 @@ TEST(meta_life_ids_come_from_committed_grants_only)
 
 /* --- what answers depend on -------------------------------------------------------------------------------------------------------- */
 
-TEST(meta_life_answers_depend_on_the_batches_they_saw)
+TEST(meta_life_responses_depend_on_the_batches_they_read)
 {
     rig_init(&g, NULL);
     uint64_t d = make_dir(&g, META_ROOT, "d"), e = make_dir(&g, META_ROOT, "e");
@@ -248,7 +248,7 @@ static void effect_note(void *arg, const struct meta_effect *e)
     effects[effect_count++] = *e;
 }
 
-TEST(meta_life_side_effects_are_told_at_commit_and_not_before)
+TEST(meta_life_side_effects_are_reported_at_commit_and_not_before)
 {
     rig_init(&g, NULL);
     meta_allow_purge(g.m);
@@ -324,7 +324,7 @@ TEST(meta_life_a_follower_refuses_what_it_cannot_read_and_applies_nothing_of_it)
     rig_fini(&g);
 }
 
-TEST(meta_life_a_demoted_leader_undoes_what_was_cut_off_and_follows)
+TEST(meta_life_a_demoted_leader_undoes_what_was_truncated_and_follows)
 {
     rig_init(&g, NULL);
     uint64_t d = make_dir(&g, META_ROOT, "d");

@@ -112,7 +112,7 @@ TEST(meta_locks_a_refusal_waits_for_a_confirmation_that_is_younger_than_the_requ
     rig_fini(&g);
 }
 
-TEST(meta_locks_a_woken_waiter_that_never_asks_is_passed)
+TEST(meta_locks_a_woken_waiter_that_never_retries_is_passed)
 {
     begin();
     expect(A, TRY, 0, EXCLUSIVE, LOCK_DONE);

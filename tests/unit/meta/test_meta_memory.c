@@ -165,7 +165,7 @@ TEST(meta_tree_evicts_within_its_budget_and_keeps_the_ways_up)
     tree_fini(&t);
 }
 
-TEST(meta_tree_is_complete_no_longer_when_a_name_leaves_or_finds_no_room)
+TEST(meta_tree_is_complete_no_longer_when_a_name_leaves_or_finds_no_space)
 {
     struct tree t;
     ck_assert_int_eq(tree_init(&t, 1 << 20), 0);

@@ -556,7 +556,7 @@ TEST(meta_ops_list_past_pages_of_the_base_that_are_all_removed)
     rig_fini(&g);
 }
 
-TEST(meta_ops_list_within_the_bytes_asked_for)
+TEST(meta_ops_list_within_the_requested_bytes)
 {
     struct place at = place_init();
     ck_assert_int_eq(SEND(&g, readdir, .inode = at.dir, .max_bytes = 512), 0);

@@ -174,7 +174,7 @@ TEST(meta_orphan_a_repeated_opening_holds_its_file_under_a_new_leader)
 }
 
 /* For who told that he holds nothing, what has no name is gone at once; others may still come. */
-TEST(meta_orphan_what_is_retained_for_others_is_gone_for_who_told_all)
+TEST(meta_orphan_what_is_retained_for_others_is_gone_for_who_reported_all)
 {
     rig_init(&g, NULL);
     uint64_t first = g.head.session, f = make_file(&g, META_ROOT, "f"), e = make_file(&g, META_ROOT, "e");

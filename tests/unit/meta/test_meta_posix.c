@@ -79,7 +79,7 @@ TEST(meta_posix_a_tree_with_long_acls_is_purged)
     rig_fini(&g);
 }
 
-TEST(meta_posix_cut_and_disordered_acls_are_refused)
+TEST(meta_posix_truncated_and_disordered_acls_are_refused)
 {
     rig_init(&g, NULL);
     const struct text whole = acl_of(1);

@@ -15,7 +15,7 @@ static struct rig g;
 #define ONCE(slot_, sequence_, name_, ...)                                                                             \
     SEND(&g, name_, .head = {.session = g.head.session, .slot = (slot_), .sequence = (sequence_)}, __VA_ARGS__)
 
-TEST(meta_session_a_repetition_is_answered_not_executed)
+TEST(meta_session_a_repetition_gets_a_response_and_is_not_executed)
 {
     rig_init(&g, NULL);
     ck_assert_int_eq(ONCE(1, 1, mkdir, .parent = META_ROOT, .name = TEXT("d"), .mode = 0755), 0);

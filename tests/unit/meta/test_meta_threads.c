@@ -223,7 +223,7 @@ static void scribe(int rounds)
     }
 }
 
-TEST_TIMEOUT(meta_threads_read_while_the_scribe_writes_and_the_delta_goes_out, 60)
+TEST_TIMEOUT(meta_threads_read_while_the_applier_writes_and_the_delta_goes_out, 60)
 {
     pthread_t threads[READERS + 1];
     struct rig g;

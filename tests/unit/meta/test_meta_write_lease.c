@@ -140,7 +140,7 @@ TEST(the_same_request_truncates_after_the_holder_has_committed_and_yielded)
     end();
 }
 
-TEST(no_turn_is_granted_until_the_truncation_is_done)
+TEST(no_write_lease_is_granted_until_the_truncation_is_done)
 {
     begin();
     ck_assert_int_eq(truncates(cutter), -CV_BUSY);
@@ -211,7 +211,7 @@ TEST(neither_a_retry_nor_another_request_of_its_session_ends_the_pause_of_a_trun
     end();
 }
 
-TEST(a_handle_opened_beside_a_writer_delays_no_truncation_until_it_has_the_turn)
+TEST(a_handle_opened_beside_a_writer_delays_no_truncation_until_it_has_the_write_lease)
 {
     begin();
     opens(third, O_WRONLY);
@@ -225,7 +225,7 @@ TEST(a_handle_opened_beside_a_writer_delays_no_truncation_until_it_has_the_turn)
     end();
 }
 
-TEST(the_holder_truncates_at_once_and_keeps_its_turn)
+TEST(the_holder_truncates_at_once_and_keeps_its_write_lease)
 {
     begin();
     opens(third, O_RDONLY);
@@ -235,7 +235,7 @@ TEST(the_holder_truncates_at_once_and_keeps_its_turn)
     end();
 }
 
-TEST(a_silent_holder_loses_its_turn_to_a_truncation_and_its_commit_is_refused)
+TEST(a_silent_holder_loses_its_write_lease_to_a_truncation_and_its_commit_is_refused)
 {
     begin();
     holder->silent = true;
@@ -250,7 +250,7 @@ TEST(a_silent_holder_loses_its_turn_to_a_truncation_and_its_commit_is_refused)
     end();
 }
 
-TEST(a_holder_that_cannot_yield_loses_its_turn_too)
+TEST(a_holder_that_cannot_yield_loses_its_write_lease_too)
 {
     begin();
     for (uint64_t waited = 0; waited < YIELD_NS; waited += NS_PER_S) {
@@ -273,7 +273,7 @@ TEST(a_writer_that_opens_again_does_not_starve_a_truncation)
     end();
 }
 
-TEST(a_writer_that_has_lost_its_handle_keeps_its_turn_unless_another_has_had_it)
+TEST(a_writer_that_has_lost_its_handle_keeps_its_write_lease_unless_another_has_had_it)
 {
     enum { NOTHING, OWN_COMMIT, OTHER_OPENS, OTHER_COMMITS };
     for (int meanwhile = NOTHING; meanwhile <= OTHER_COMMITS; meanwhile++) {
@@ -316,7 +316,7 @@ static void reasserts(const struct client *c, struct rec_write_base base)
     buf_fini(&list);
 }
 
-TEST(an_unanswered_commit_hides_no_later_write_that_has_restored_its_mtime)
+TEST(an_unacknowledged_commit_hides_no_later_write_that_has_restored_its_mtime)
 {
     begin();
     const struct rec_attr *attr = &g.q.response.write_commit.attr;
@@ -334,7 +334,7 @@ TEST(an_unanswered_commit_hides_no_later_write_that_has_restored_its_mtime)
     end();
 }
 
-TEST(a_session_that_has_lost_its_turn_cannot_commit_through_a_new_handle_until_it_has_asked)
+TEST(a_session_that_has_lost_its_write_lease_cannot_commit_through_a_new_handle_until_it_requests_one)
 {
     begin();
     opens(third, O_WRONLY);
@@ -352,7 +352,7 @@ TEST(a_session_that_has_lost_its_turn_cannot_commit_through_a_new_handle_until_i
     end();
 }
 
-TEST(of_two_writers_that_bring_uncommitted_writes_to_a_new_leader_only_one_keeps_the_turn)
+TEST(of_two_writers_that_bring_uncommitted_writes_to_a_new_leader_only_one_keeps_the_write_lease)
 {
     begin();
     const struct rec_attr attr = g.q.response.write_commit.attr;

@@ -309,7 +309,7 @@ static void large_marker_is_renamed(struct world *w)
     drain(w);
 }
 
-TEST(a_large_marker_that_is_renamed_after_the_cut_holds_no_small_file_back)
+TEST(a_large_marker_that_is_renamed_after_the_cutoff_holds_no_small_file_back)
 {
     ck_assert_str_eq(play_anew(large_marker_is_renamed, 1), "");
 }

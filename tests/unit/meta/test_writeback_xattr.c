@@ -414,7 +414,7 @@ static void is_overwritten_often_while_paused(struct world *w)
     expect_previous(w, "g");
 }
 
-TEST(a_published_file_inherits_through_more_overwrites_than_a_request_looks_at)
+TEST(a_published_file_inherits_through_more_overwrites_than_a_request_visits)
 {
     ck_assert_str_eq(play(is_overwritten_often_while_paused, 1, ATTACHMENT_FS), "");
 }

@@ -426,7 +426,7 @@ TEST(raft_stops_when_a_leader_changes_its_log)
     check_stopped(2, "its own log");
 }
 
-TEST(raft_stops_when_a_write_is_reported_that_nobody_asked_for)
+TEST(raft_stops_when_a_write_is_reported_that_nobody_requested)
 {
     stopping_start();
     step(&c, 2, (struct raft_input){.type = RAFT_IN_WRITTEN, .written.seq = 77});

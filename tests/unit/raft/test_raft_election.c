@@ -91,7 +91,7 @@ TEST(raft_compares_logs_by_last_term_before_length)
     cluster_stop(&c);
 }
 
-TEST(raft_does_not_vote_while_it_hears_a_leader)
+TEST(raft_does_not_vote_while_it_has_contact_with_a_leader)
 {
     voter_start();
     struct raft_message h = {.type = RAFT_MSG_HEARTBEAT, .from = 1, .to = 2, .term = 2};

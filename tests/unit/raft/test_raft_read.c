@@ -30,7 +30,7 @@ static void start_without_lease(void)
     cluster_elect(&c, 1);
 }
 
-TEST(raft_a_lease_answers_at_once)
+TEST(raft_a_lease_serves_reads_at_once)
 {
     cluster_start(&c, 3);
     cluster_elect(&c, 1);
@@ -163,7 +163,7 @@ TEST(raft_a_follower_reads_by_the_leaders_word)
     }
 }
 
-TEST(raft_a_followers_read_ends_also_when_no_answer_comes)
+TEST(raft_a_followers_read_ends_also_when_no_response_comes)
 {
     cluster_start(&c, 3);
     ck_assert_int_eq(ask(3, 1), -CV_NOT_LEADER); /* nobody to ask */
@@ -188,7 +188,7 @@ TEST(raft_a_followers_read_ends_also_when_no_answer_comes)
     cluster_stop(&c);
 }
 
-TEST(raft_an_answer_to_a_question_of_before_the_restart_is_ignored)
+TEST(raft_a_response_to_a_request_from_before_the_restart_is_ignored)
 {
     cluster_start(&c, 3);
     cluster_elect(&c, 1);
@@ -227,7 +227,7 @@ TEST(raft_reads_waiting_are_bounded)
     cluster_stop(&c);
 }
 
-TEST(raft_many_reads_of_followers_are_answered_over_several_steps)
+TEST(raft_many_reads_of_followers_are_served_over_several_steps)
 {
     start_without_lease();
     uint64_t term = node_of(&c, 1)->out.term;

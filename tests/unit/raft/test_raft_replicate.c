@@ -223,7 +223,7 @@ TEST(raft_a_delayed_append_does_not_remove_what_came_after_it)
     cluster_stop(&c);
 }
 
-TEST(raft_rejections_tell_where_to_go_on)
+TEST(raft_rejections_report_where_to_go_on)
 {
     cluster_one_of_three(&c, 2);
     inject_append(&c, 1, 2, 3, 1, 1, 2, 4, 1); /* 2..5 of term 2 */
@@ -417,7 +417,7 @@ TEST(raft_a_follower_that_restarts_in_mid_stream_goes_on)
     cluster_stop(&c);
 }
 
-TEST(raft_old_answers_change_nothing)
+TEST(raft_old_responses_change_nothing)
 {
     cluster_start(&c, 3);
     cluster_elect(&c, 1);

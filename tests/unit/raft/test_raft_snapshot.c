@@ -112,7 +112,7 @@ TEST(raft_a_peer_too_far_behind_gets_the_state_and_goes_on)
     cluster_stop(&c);
 }
 
-TEST(raft_a_snapshot_that_failed_is_asked_for_again)
+TEST(raft_a_snapshot_that_failed_is_requested_again)
 {
     behind_start();
     run_ms(&c, 200);
@@ -340,7 +340,7 @@ TEST(raft_keeps_a_later_configuration_when_the_log_goes_on_behind_a_snapshot)
     cluster_stop(&c);
 }
 
-TEST(raft_an_offer_of_what_is_there_is_answered_with_an_ack)
+TEST(raft_an_offer_of_what_is_there_gets_an_ack)
 {
     follower_start(10);
     struct raft_message m = {.type = RAFT_MSG_SNAPSHOT, .from = 1, .to = 2, .term = 2};

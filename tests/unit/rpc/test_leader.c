@@ -286,7 +286,7 @@ TEST(a_master_that_leads_no_more_is_left_for_the_one_that_does)
     end();
 }
 
-TEST(a_master_that_is_watched_is_left_without_being_asked_for_anything)
+TEST(a_master_that_is_watched_is_left_without_any_request)
 {
     t.watch = true;
     begin(0);
@@ -332,7 +332,7 @@ TEST(a_master_that_is_gone_is_left_for_another)
     end();
 }
 
-TEST(a_leader_nobody_told_us_of_is_named_by_those_who_follow)
+TEST(a_leader_that_we_do_not_know_is_named_by_those_who_follow)
 {
     t.tcp = true;
     t.reported = 1;
@@ -372,7 +372,7 @@ TEST(a_silent_master_is_kept_when_no_other_serves)
     end();
 }
 
-TEST(a_master_that_serves_and_refuses_by_turns_is_not_asked_in_a_busy_loop)
+TEST(a_master_that_serves_and_refuses_alternately_is_not_polled_in_a_busy_loop)
 {
     begin(0);
     ck_assert(comes_true(is_found, 0));
@@ -420,7 +420,7 @@ static void of_incarnations(uint32_t first, uint32_t second, uint32_t third)
     t.masters[2].incarnation = third;
 }
 
-TEST(of_two_that_serve_the_later_incarnation_is_taken_and_the_other_is_told)
+TEST(of_two_that_serve_the_later_incarnation_is_taken_and_the_other_is_notified)
 {
     for (int order = 0; order < 2; order++) {
         memset(&t, 0, sizeof(t));
@@ -459,7 +459,7 @@ TEST(a_master_is_left_when_a_later_incarnation_serves_elsewhere)
     end();
 }
 
-TEST(who_has_heard_of_a_later_incarnation_takes_none_of_an_earlier_one)
+TEST(who_has_learned_of_a_later_incarnation_takes_none_of_an_earlier_one)
 {
     t.before = (struct rpc_incarnation){cluster, 2};
     of_incarnations(1, 1, 2);
@@ -473,7 +473,7 @@ TEST(who_has_heard_of_a_later_incarnation_takes_none_of_an_earlier_one)
     end();
 }
 
-TEST(what_was_heard_of_another_cluster_counts_for_nothing)
+TEST(what_was_learned_of_another_cluster_counts_for_nothing)
 {
     t.before = (struct rpc_incarnation){{{8}}, 5};
     of_incarnations(1, 1, 1);
@@ -491,7 +491,7 @@ TEST(a_number_far_ahead_is_no_later_incarnation)
     ck_assert(!rpc_incarnation_is_later(UINT32_MAX, 1));
 }
 
-TEST(what_was_heard_is_kept_in_a_directory)
+TEST(what_was_learned_is_kept_in_a_directory)
 {
     const char *dir = unit_tempdir();
     struct rpc_incarnation heard = rpc_incarnation_read(dir);
@@ -527,7 +527,7 @@ TEST(no_flipped_bit_makes_another_incarnation_and_a_note_without_checksum_counts
     ck_assert_uint_eq(rpc_incarnation_read(dir).incarnation, 2);
 }
 
-TEST(an_overloaded_leader_is_found_although_each_answer_takes_more_than_a_second)
+TEST(an_overloaded_leader_is_found_although_each_response_takes_more_than_a_second)
 {
     t.masters[1].delay_ms = 1200;
     begin(1);

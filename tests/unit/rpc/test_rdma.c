@@ -304,7 +304,7 @@ TEST(a_transfer_that_runs_out_of_time_is_repeated_by_tcp)
     end();
 }
 
-TEST(a_file_that_was_cut_is_answered_as_by_tcp)
+TEST(a_file_that_was_truncated_is_served_as_by_tcp)
 {
     begin();
     ck_ok(ftruncate(file, MIB / 2));

@@ -7,7 +7,7 @@
 #include "rpc/rpc_buffer.h"
 #include "rpc/rpc_share.h"
 
-TEST_TIMEOUT(many_calls_in_flight_are_answered_each_once, 60)
+TEST_TIMEOUT(many_calls_in_flight_get_one_response_each, 60)
 {
     EACH_BACKEND(b)
     {

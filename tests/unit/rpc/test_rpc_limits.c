@@ -180,7 +180,7 @@ TEST_TIMEOUT(parked_requests_of_a_client_are_bounded_by_their_memory, 60)
     end();
 }
 
-TEST_TIMEOUT(unread_answers_are_bounded_over_all_connections_of_a_client, 60)
+TEST_TIMEOUT(unread_responses_are_bounded_over_all_connections_of_a_client, 60)
 {
     enum { CONNECTIONS = 4, EACH = 100, MOST = SHARE_UNSENT / LARGE_BYTES };
     int fds[CONNECTIONS];
@@ -231,7 +231,7 @@ TEST_TIMEOUT(the_connections_of_a_busy_client_take_turns_with_many_requests_each
     ck_assert_uint_lt(counter_get(&metrics.sends), CONNECTIONS * 8);
 }
 
-TEST_TIMEOUT(waiting_connections_are_accepted_many_in_a_turn, 60)
+TEST_TIMEOUT(waiting_connections_are_accepted_many_in_an_iteration, 60)
 {
     enum { CONNECTIONS = 120 };
     struct loop_stats before, after;

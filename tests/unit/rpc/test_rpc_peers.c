@@ -53,7 +53,7 @@ TEST_TIMEOUT(another_cluster_is_refused, 60)
     }
 }
 
-TEST_TIMEOUT(a_node_cannot_be_reached_where_another_one_answers, 60)
+TEST_TIMEOUT(a_node_cannot_be_reached_where_another_one_responds, 60)
 {
     EACH_BACKEND(b)
     {

@@ -44,7 +44,7 @@ TEST(busy_clients_divide_the_requests_and_every_connection_gets_some)
     ck_assert_uint_eq(all.busy, 0);
 }
 
-TEST(bytes_and_turns_are_bounded)
+TEST(bytes_and_work_per_iteration_are_bounded)
 {
     struct rpc_share *a = rpc_share_get(&all, 1, "a:1");
     ck_assert_uint_eq(fill(a, SHARE_BYTES / 8), 8);

@@ -108,7 +108,7 @@ TEST(what_overlaps_may_have_happened_in_any_order)
     accepted();
 }
 
-TEST(an_operation_without_an_answer_may_have_happened_or_not_or_late)
+TEST(an_operation_without_a_response_may_have_happened_or_not_or_late)
 {
     for (int late = 0; late < 3; late++) {
         create(1, 2, 0, 7);
@@ -121,7 +121,7 @@ TEST(an_operation_without_an_answer_may_have_happened_or_not_or_late)
     }
 }
 
-TEST(the_inode_of_a_creation_without_an_answer_is_learned)
+TEST(the_inode_of_a_creation_without_a_response_is_learned)
 {
     op(1, 0, LINEAR_CREATE, 0, LINEAR_UNKNOWN);
     look(5, 6, 0, 9, 0);
@@ -208,7 +208,7 @@ TEST(a_doubled_operation_is_refused)
     rejected();
 }
 
-TEST(a_negative_answer_that_vanishes_is_refused)
+TEST(a_negative_response_that_vanishes_is_refused)
 {
     create(1, 2, 0, 7);
     op(3, 0, LINEAR_UNLINK, 0, LINEAR_UNKNOWN); /* taken back with its leader */
@@ -342,7 +342,7 @@ TEST(true_histories_are_taken)
 }
 
 /* One answer is changed: nearly always nothing explains it any more. */
-TEST_TIMEOUT(true_histories_with_one_false_answer_are_refused, 60)
+TEST_TIMEOUT(true_histories_with_one_false_response_are_refused, 60)
 {
     int refused = 0, all = 0;
     for (uint64_t seed = 1; seed <= 300; seed++) {

@@ -67,7 +67,7 @@ TEST(keys_come_with_their_token_from_processes_instances_and_token_services)
     ck_assert_str_eq(k.session_token, "t3");
 }
 
-TEST(what_is_no_answer_is_refused_with_its_reason_and_without_its_secrets)
+TEST(what_is_no_valid_response_is_refused_with_its_reason_and_without_its_secrets)
 {
     struct ufs_keys k;
     ck_assert_int_eq(ufs_keys_of_json(TEXT("<html>"), &k, why, sizeof(why)), -EINVAL);

@@ -102,7 +102,7 @@ TEST(files_that_are_not_there_are_empty_and_bad_ones_are_named)
     ck_assert_ptr_nonnull(strstr(why, "AWS_CONFIG_FILE:2: "));
 }
 
-TEST(what_only_other_tools_can_sign_on_with_is_told)
+TEST(what_only_other_tools_can_sign_on_with_is_reported)
 {
     struct aws_profile p cleanup(aws_profile_fini) = {.name = "default"};
     const char *reason;

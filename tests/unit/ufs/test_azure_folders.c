@@ -90,7 +90,7 @@ static const char *requests_of(enum ufs_write_kind kind, unsigned at, struct ufs
 
 static const struct ufs_param new_key = {"account_key", "bmV3"};
 
-TEST(a_new_key_does_not_cut_the_write_of_a_folder_short)
+TEST(a_new_key_does_not_interrupt_the_write_of_a_folder)
 {
     for (unsigned at = 2; at <= 5; at++) {
         ck_assert_str_eq(requests_of(UFS_WRITE_MKDIR, at, new_key),
@@ -100,7 +100,7 @@ TEST(a_new_key_does_not_cut_the_write_of_a_folder_short)
     }
 }
 
-TEST(a_new_key_does_not_cut_the_deletion_of_a_folder_short)
+TEST(a_new_key_does_not_interrupt_the_deletion_of_a_folder)
 {
     ck_assert_str_eq(requests_of(UFS_WRITE_DELETE, 1, new_key), "HEAD /lake/d;DELETE /lake/d;");
     ck_assert_int_eq(op.result, 0);

@@ -78,7 +78,7 @@ static void add_up(void *sum, struct text uri, const union store_usage *usage)
     store_usage_add(sum, usage);
 }
 
-TEST(the_meter_is_bounded_and_tells_each_request_once)
+TEST(the_meter_is_bounded_and_reports_each_request_once)
 {
     static const char *const uris[] = {"a", "b", "c", "a"};
     union store_usage sum = {0};

@@ -296,7 +296,7 @@ static int outlast_a_waiter(struct ufs_http_request *q, const void *p, size_t n)
     return 0;
 }
 
-TEST(a_request_is_not_sent_if_its_turn_comes_after_its_deadline)
+TEST(a_request_is_not_sent_if_a_connection_is_free_only_after_its_deadline)
 {
     begin(1, 1);
     calls[0].q.piece = outlast_a_waiter;
@@ -333,7 +333,7 @@ static void race(int winner)
     end();
 }
 
-TEST(a_late_answer_can_still_win)
+TEST(a_late_response_can_still_win)
 {
     race(0);
 }

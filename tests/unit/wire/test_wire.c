@@ -138,7 +138,7 @@ TEST(decoder_survives_noise)
     }
 }
 
-TEST(message_types_of_answers_are_the_requests_with_the_high_bit)
+TEST(message_types_of_responses_are_the_requests_with_the_high_bit)
 {
     uint32_t type = 0;
     for (const struct wire_desc *d; (d = each_message(&type));)

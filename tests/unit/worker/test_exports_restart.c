@@ -136,7 +136,7 @@ static void check_protected_until_boot(void)
     end();
 }
 
-TEST(flipped_bits_in_the_list_let_no_open_file_be_punched_and_spare_the_other_records)
+TEST(flipped_bits_in_the_list_let_no_open_file_be_punched_and_keep_the_other_records)
 {
     uint8_t records[2 * RECORD];
     begin();

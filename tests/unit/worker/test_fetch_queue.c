@@ -48,7 +48,7 @@ TEST(readers_come_first_then_read_ahead_then_loads)
     check_order("LARLAR", "RRAALL");
 }
 
-TEST(a_load_gets_one_turn_in_eight)
+TEST(a_load_gets_one_fetch_in_eight)
 {
     check_order("LLRRRRRRRRR", "RRRRRRRLRRL");
 }

@@ -43,7 +43,7 @@ TEST(a_change_of_one_worker_brings_only_its_part_of_the_map_and_the_others_stay)
     master_workers_free(table);
 }
 
-TEST(nobody_is_asked_for_the_blocks_of_a_sick_owner_or_of_a_slow_one_that_is_busy)
+TEST(no_request_is_sent_for_the_blocks_of_a_sick_owner_or_of_a_slow_one_that_is_busy)
 {
     static const struct worker_core core = {.worker = 1};
     struct fill_peers *p;

@@ -136,7 +136,7 @@ static int submit_works(void *loop)
     return 0;
 }
 
-TEST(a_disk_that_hangs_leaves_service_and_returns_when_it_answers)
+TEST(a_disk_that_hangs_leaves_service_and_returns_when_it_responds)
 {
     struct loop *loop;
     start(TWO);
@@ -395,7 +395,7 @@ TEST(a_new_disk_in_front_of_the_old_one_is_not_formatted_for_another_worker)
     close_volumes();
 }
 
-TEST(a_damaged_roster_is_written_anew)
+TEST(a_damaged_inventory_is_written_anew)
 {
     struct rec_block b = written_block(1, BUCKET);
     uint64_t boot;
@@ -414,7 +414,7 @@ TEST(a_damaged_roster_is_written_anew)
     close_volumes();
 }
 
-TEST(an_empty_mount_point_is_not_taken_for_a_new_disk_when_no_roster_can_be_read)
+TEST(an_empty_mount_point_is_not_taken_for_a_new_disk_when_no_inventory_can_be_read)
 {
     start(TWO);
     const struct rec_block changed = overwrite(1);

@@ -237,7 +237,7 @@ static void *check_setting(void *result)
     return NULL;
 }
 
-TEST(the_check_of_a_setting_passes_a_disk_that_does_not_tell_its_size)
+TEST(the_check_of_a_setting_passes_a_disk_that_does_not_report_its_size)
 {
     pthread_t thread;
     int result = -1;

@@ -131,7 +131,7 @@ TEST(fsync_fails_for_a_block_that_had_left_memory_before_its_rows_were_synced)
     lose_overwrite(true);
 }
 
-TEST(other_files_are_spared_once_all_that_left_memory_is_on_disk)
+TEST(other_files_are_kept_once_all_that_left_memory_is_on_disk)
 {
     struct rec_block b = written_block(2, BUCKET);
     begin(TWO);
@@ -175,7 +175,7 @@ TEST(fsync_fails_for_a_small_file_that_an_earlier_process_did_not_sync)
     close_volumes();
 }
 
-TEST(other_files_are_spared_a_second_after_a_restart)
+TEST(other_files_are_kept_a_second_after_a_restart)
 {
     kill_after_small_file();
     maintain("s", 1);

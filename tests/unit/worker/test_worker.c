@@ -116,7 +116,7 @@ static int put_one(struct peer *p, const struct rec_block *b)
     return r;
 }
 
-TEST(worker_asks_about_all_it_holds_when_another_incarnation_begins_and_takes_no_writes_of_the_former)
+TEST(worker_queries_all_it_holds_when_another_incarnation_begins_and_takes_no_writes_of_the_former)
 {
     struct rig g;
     struct peer p;

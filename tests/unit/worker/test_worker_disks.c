@@ -196,7 +196,7 @@ static unsigned read_small_file(uint64_t inode)
     return gate.passed - passed;
 }
 
-TEST(a_whole_small_file_is_verified_by_the_read_that_answers_it)
+TEST(a_whole_small_file_is_verified_by_the_read_that_serves_it)
 {
     char pattern[600];
     glob_t files;

@@ -74,7 +74,7 @@ TEST(worker_hands_on_what_the_ufs_and_the_master_say)
     rig_end(&g);
 }
 
-TEST(worker_asks_again_when_a_leader_steps_down_during_a_call)
+TEST(worker_retries_when_a_leader_steps_down_during_a_call)
 {
     struct rig g;
     struct peer p;
@@ -227,7 +227,7 @@ static int cut_in(const char *path, const struct stat *st, int type, struct FTW 
     return type == FTW_F && strstr(path, "/files/") ? truncate(path, 1000) : 0;
 }
 
-TEST(worker_fetches_again_what_was_cut_off_its_files)
+TEST(worker_fetches_again_what_was_truncated_from_its_files)
 {
     struct rig g;
     struct peer p;

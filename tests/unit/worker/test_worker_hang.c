@@ -99,7 +99,7 @@ TEST(deletions_go_on_beside_an_unlink_that_is_stuck)
     end();
 }
 
-TEST(a_truncation_that_was_given_up_spares_what_was_cached_since)
+TEST(a_truncation_that_was_given_up_keeps_what_was_cached_since)
 {
     begin();
     cache(1, TIER_SSD);
@@ -354,7 +354,7 @@ TEST(a_fetch_that_is_stuck_at_its_beginning_is_made_again)
     fetch_beside_a_stuck_one(0);
 }
 
-TEST(a_fetch_that_is_stuck_in_sealing_is_made_again)
+TEST(a_fetch_that_is_stuck_in_checksumming_is_made_again)
 {
     fetch_beside_a_stuck_one(1);
 }
@@ -552,7 +552,7 @@ static int result_of_run(void *arg)
     return list_entry((*f)->runs.next, struct fetch_run, of_flight)->result;
 }
 
-TEST(no_chunk_is_sealed_when_a_get_ends_well_after_a_write_has_failed)
+TEST(no_chunk_is_checksummed_when_a_get_ends_well_after_a_write_has_failed)
 {
     struct pending filling;
     const struct rec_block b = clean_block(1, 0, TEST_BLOCK);
@@ -600,7 +600,7 @@ TEST(a_load_goes_on_in_another_volume_when_a_write_fails)
     load_into_a_disk_that_fails(BLOCK_IO_WRITE, 1);
 }
 
-TEST(a_load_goes_on_in_another_volume_when_sealing_fails)
+TEST(a_load_goes_on_in_another_volume_when_checksumming_fails)
 {
     load_into_a_disk_that_fails(BLOCK_IO_INDEX_WRITE, 2);
 }
@@ -631,7 +631,7 @@ static void read_through_the_last_disk_that_fails(enum block_io_op op, int passe
     end();
 }
 
-TEST(a_reader_gets_its_bytes_when_the_last_disk_fails_in_sealing)
+TEST(a_reader_gets_its_bytes_when_the_last_disk_fails_in_checksumming)
 {
     read_through_the_last_disk_that_fails(BLOCK_IO_INDEX_WRITE, 2, -EIO);
 }

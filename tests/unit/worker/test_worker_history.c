@@ -4,7 +4,7 @@
 #include "base/bound.h"
 #include "worker/core/worker_history.h"
 
-TEST(worker_history_forgets_at_its_bound_and_never_tells_of_another_block)
+TEST(worker_history_forgets_at_its_bound_and_never_reports_another_block)
 {
     struct worker_history *h;
     const struct block_key first = {.inode = 7, .version = 1}, second = {.inode = 7, .version = 2};

@@ -134,7 +134,7 @@ TEST_TIMEOUT(worker_charges_removed_files_until_their_sessions_are_over, 60)
     rig_end(&g);
 }
 
-TEST(worker_truncates_when_told)
+TEST(worker_truncates_on_request)
 {
     struct rig g;
     struct peer p;

@@ -65,7 +65,7 @@ static void tell(struct rec_worker_drop drop)
     until(g.master.dropped == 1);
 }
 
-TEST(no_kind_of_read_under_a_new_epoch_cuts_off_uncommitted_bytes)
+TEST(no_kind_of_read_under_a_new_epoch_truncates_uncommitted_bytes)
 {
     const struct rec_block b = block(21, PART);
     begin();
@@ -82,7 +82,7 @@ TEST(no_kind_of_read_under_a_new_epoch_cuts_off_uncommitted_bytes)
     end();
 }
 
-TEST(missing_bytes_are_an_error_and_asking_for_them_damages_nothing)
+TEST(missing_bytes_are_an_error_and_requesting_them_damages_nothing)
 {
     struct rec_block b = block(21, 3 * PART);
     begin();
@@ -149,7 +149,7 @@ TEST(the_oldest_fence_is_forgotten_at_the_bound)
     worker_fences_free(t);
 }
 
-TEST(a_truncation_cuts_the_last_block_and_ends_its_grant)
+TEST(a_truncation_shortens_the_last_block_and_ends_its_grant)
 {
     struct rec_block cut = block(20, PART);
     cut.epoch = 21;
