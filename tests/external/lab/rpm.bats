@@ -69,7 +69,7 @@ teardown() { lab_end_test; }
     rpm -qp --qf '[%{FILENAMES} %{FILEFLAGS:fflags}\n]' "$RPMS"/first/curvine-common-*.rpm | grep -x '/etc/curvine/curvine.yaml cn'
 }
 
-@test "each requires the libraries its programs are linked with, and for nothing that is not there" {
+@test "each requires the libraries its programs are linked with, and nothing that is not there" {
     for program in cv-journal:journal cv-master:master cv-worker:worker cv-gateway:gateway cv:client; do
         mkdir -p "$BATS_TEST_TMPDIR/x"
         (cd "$BATS_TEST_TMPDIR/x" && rpm2cpio "$RPMS"/first/curvine-"${program#*:}"-0*.rpm | cpio -idm --quiet)
