@@ -164,14 +164,14 @@ static SSL_CTX *client_new(const struct auth_tls *t)
     return NULL;
 }
 
-static uint64_t stamp_with(uint64_t stamp, const char *path)
+static uint64_t hash_status(uint64_t hash, const char *path)
 {
     struct stat st;
     if (!path || stat(path, &st) < 0)
-        return stamp;
+        return hash;
     const uint64_t facts[] = {st.st_ino, (uint64_t)st.st_size, (uint64_t)st.st_ctim.tv_sec,
                               (uint64_t)st.st_ctim.tv_nsec};
-    return hash_bytes(stamp, facts, sizeof(facts));
+    return hash_bytes(hash, facts, sizeof(facts));
 }
 
 static uint64_t ns_of(const ASN1_TIME *time)
@@ -215,10 +215,10 @@ static void use_client(struct auth_tls *t, SSL_CTX *c)
 
 int auth_tls_load(struct auth_tls *t)
 {
-    uint64_t stamp = stamp_with(stamp_with(stamp_with(1, t->certificate), t->private_key), t->authority);
-    if (stamp == t->stamp)
+    uint64_t hash = hash_status(hash_status(hash_status(1, t->certificate), t->private_key), t->authority);
+    if (hash == t->files_hash)
         return 0;
-    t->stamp = stamp;
+    t->files_hash = hash;
     SSL_CTX *server = t->certificate ? server_new(t) : NULL, *client = t->authority ? client_new(t) : NULL;
     if (server)
         use_server(t, server);

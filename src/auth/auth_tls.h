@@ -16,7 +16,7 @@ struct ssl_ctx_st;
 struct auth_tls {
     char *certificate, *private_key, *authority; /* paths of PEM files; NULL: none */
     struct ssl_ctx_st *server, *client;          /* each context is created at its first use */
-    uint64_t stamp;                              /* a hash of the files' status at the last attempt to read them */
+    uint64_t files_hash;                         /* a hash of the files' status at the last attempt to read them */
     uint64_t warn_ns, ends_ns; /* when to warn of the certificate file, and when it expires; since 1970 */
     /* The warning and expiry times of the authority's longest-lived certificate. */
     uint64_t authority_warn_ns, authority_ends_ns;

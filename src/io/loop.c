@@ -306,19 +306,19 @@ void loop_hook_cancel(struct loop *loop, struct loop_hook *hook)
     hook->queued = false;
 }
 
-/* Runs the queued hooks. A marker ends the round, so a hook that another one queues runs in the next iteration. */
+/* Runs the queued hooks. A sentinel ends the round, so a hook that another one queues runs in the next iteration. */
 static void run_hooks(struct loop *loop)
 {
     if (!loop->hooks)
         return;
-    struct loop_hook marker = {.run = NULL};
-    loop_at_iteration_end(loop, &marker);
-    while (loop->hooks != &marker) {
+    struct loop_hook sentinel = {.run = NULL};
+    loop_at_iteration_end(loop, &sentinel);
+    while (loop->hooks != &sentinel) {
         struct loop_hook *hook = loop->hooks;
         loop_hook_cancel(loop, hook);
         hook->run(hook);
     }
-    loop_hook_cancel(loop, &marker);
+    loop_hook_cancel(loop, &sentinel);
 }
 
 /* ---- the iteration ---- */
