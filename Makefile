@@ -37,12 +37,12 @@ endif
 no_warning = said=$$($(1) 2>&1) && [[ $$said != *warning:* && $$said != *"[-W"* ]] || { echo "$$said" >&2; rm -f $@; false; }
 compile    = $(if $(if $(SAN),,$(WERROR)),$(call no_warning,$(CCACHE) $(1)),$(CCACHE) $(1))
 strict := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all)
-flags  := -std=gnu17 -D_GNU_SOURCE -DCV_VERSION='"$(VERSION)"' -I. -Isrc -pthread -MMD -MP \
+flags  := -std=gnu2x -D_GNU_SOURCE -DCV_VERSION='"$(VERSION)"' -I. -Isrc -pthread -MMD -MP \
           -Wall -Wextra -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-prototypes -Wwrite-strings \
           -Wno-unused-parameter -Wno-missing-field-initializers -fno-strict-aliasing -fno-omit-frame-pointer \
           $(strict)
 CXXFLAGS ?= $(CFLAGS)
-cxxflags := -std=c++17 -I. -Isrc -pthread -MMD -MP -Wall -Wextra -Wno-unused-parameter -fno-omit-frame-pointer \
+cxxflags := -std=c++2b -I. -Isrc -pthread -MMD -MP -Wall -Wextra -Wno-unused-parameter -fno-omit-frame-pointer \
           $(strict)
 # Objects do not name the checkout, so all checkouts share the cache. A packager's CFLAGS decide that for themselves.
 anywhere := $(if $(and $(CCACHE),$(filter file,$(origin CFLAGS))),"-fdebug-prefix-map=$(CURDIR)=.")
@@ -75,8 +75,6 @@ $(if $(rocks_version),,$(error no RocksDB: make deps))
 $(if $(shell pkg-config --exists 'liburing < 2.3' && echo old),$(error liburing $(shell pkg-config --modversion liburing) is too old: 2.3 is the oldest))
 $(if $(shell [ $(rocks_version) -ge 626 ] || echo old),$(error RocksDB is too old: 6.26 is the oldest that has what is needed (packaging/deps.list)))
 all_cflags += $(if $(shell [ $(rocks_version) -ge 700 ] || echo old),-DCV_ROCKS_OLD)
-# The headers of RocksDB 10.7 and later need C++20. The last -std counts.
-cxxflags += $(if $(shell [ $(rocks_version) -lt 1007 ] || echo new),-std=c++20)
 endif
 
 objs = $(patsubst %.cc,$(O)/obj/%.o,$(patsubst %.c,$(O)/obj/%.o,$(1)))
