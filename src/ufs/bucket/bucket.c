@@ -140,10 +140,8 @@ static int take_exclusive(struct ufs *u, char *message, size_t size)
 static int take_order(struct ufs *u, struct bucket *b, char *message, size_t size)
 {
     const char *order = ufs_param(u, "order");
-    if (!*order)
-        order = bucket_is_directory_bucket(b->name) ? "any" : b->place.aws ? "sorted" : "";
-    b->any_order = strcmp(order, "any") == 0;
-    b->found_order = strcmp(order, "sorted") == 0;
+    b->any_order = *order ? strcmp(order, "any") == 0 : bucket_is_directory_bucket(b->name);
+    b->found_order = *order ? strcmp(order, "sorted") == 0 : !b->any_order && b->place.aws;
     if (*order && !b->any_order && !b->found_order)
         return ufs_refuse(message, size, "order '%s': expected sorted or any", order);
     if (b->found_order || b->has_folders)
