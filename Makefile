@@ -37,6 +37,7 @@ endif
 no_warning = said=$$($(1) 2>&1) && [[ $$said != *warning:* && $$said != *"[-W"* ]] || { echo "$$said" >&2; rm -f $@; false; }
 compile    = $(if $(if $(SAN),,$(WERROR)),$(call no_warning,$(CCACHE) $(1)),$(CCACHE) $(1))
 strict := $(if $(SAN),-fsanitize=$(SAN) -fno-sanitize-recover=all)
+# C23 and C++23, in the spellings that GCC 11 and clang 14 also know.
 flags  := -std=gnu2x -D_GNU_SOURCE -DCV_VERSION='"$(VERSION)"' -I. -Isrc -pthread -MMD -MP \
           -Wall -Wextra -Wshadow -Wpointer-arith -Wstrict-prototypes -Wmissing-prototypes -Wwrite-strings \
           -Wno-unused-parameter -Wno-missing-field-initializers -fno-strict-aliasing -fno-omit-frame-pointer \
