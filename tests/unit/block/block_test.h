@@ -30,7 +30,7 @@
 #define TEST_BLOCK (4 * MIB) /* block_bytes of most tests */
 
 static const struct block_identity_options test_identity = {
-    .cluster = "cluster-of-tests", .worker_id = 7, .kind = BLOCK_SSD};
+    .cluster = "a-test-cluster", .worker_id = 7, .kind = BLOCK_SSD};
 
 static inline const char *test_dir(void)
 {
