@@ -6,8 +6,8 @@ crates     := --manifest-path sdk/rust/Cargo.toml
 ##@ Rust
 .PHONY: rust-deps rust-crates rust-check rust-build rust-test lint-rust rust datafusion
 rust-deps:
-	@$(cargo_env) cargo --version 2> /dev/null | awk -F '[ .]' '$$2 * 1000 + $$3 >= 1090 { ok = 1 } END { exit !ok }' || \
-	    { echo "this needs Rust 1.90 or later, which most distributions lack: install it with rustup" >&2; exit 1; }
+	@$(cargo_env) cargo --version 2> /dev/null | awk -F '[ .]' '$$2 * 1000 + $$3 >= 1100 { ok = 1 } END { exit !ok }' || \
+	    { echo "this needs Rust 1.100 or later, which most distributions lack: install it with rustup" >&2; exit 1; }
 	@export $(cargo_env); { cargo clippy --version && cargo fmt --version; } &> /dev/null || rustup component add clippy rustfmt
 
 rust-crates: rust-deps ## the three crates as packages, into build/rust/package
@@ -32,5 +32,5 @@ lint-rust: rust-deps $(rust_needs) ## rustfmt, clippy and rustdoc find nothing i
 rust: all rust-crates ## the crates outside the checkout, and before an S3 server
 	@$(cargo_env) $(run_alone) tests/external/sdk/rust.bats
 
-datafusion: all rust-deps ## the store in DataFusion (Rust 1.95)
+datafusion: all rust-deps ## the store in DataFusion
 	@$(cargo_env) $(run_alone) tests/external/sdk/datafusion.bats
