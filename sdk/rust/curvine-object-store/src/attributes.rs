@@ -17,10 +17,10 @@ const NAMES: [(Attribute, &str); 5] = [
 ];
 
 pub(crate) fn name_of(attribute: &Attribute) -> Result<String> {
-    match (attribute, NAMES.iter().find(|(known, _)| known == attribute)) {
-        (Attribute::Metadata(key), _) => Ok(format!("{PREFIX}{METADATA}{key}")),
-        (_, Some((_, name))) => Ok(format!("{PREFIX}{name}")),
-        (_, None) => Err(Error::NotImplemented { operation: format!("the attribute {attribute:?}"), implementer: STORE.into() }),
+    match attribute {
+        Attribute::Metadata(key) => Ok(format!("{PREFIX}{METADATA}{key}")),
+        _ if let Some((_, name)) = NAMES.iter().find(|(known, _)| known == attribute) => Ok(format!("{PREFIX}{name}")),
+        _ => Err(Error::NotImplemented { operation: format!("the attribute {attribute:?}"), implementer: STORE.into() }),
     }
 }
 

@@ -68,10 +68,7 @@ impl Level {
     /// It begins near `after`, so that a page costs the same wherever it lies.
     async fn open(store: &CurvineStore, directory: Item, after: &str) -> Result<Self> {
         let rest = after.strip_prefix(&directory.key).unwrap_or("");
-        let mut end = rest.find(['/', '\0']).unwrap_or(rest.len()).min(NAME_BYTES_MAX);
-        while !rest.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = rest.floor_char_boundary(rest.find(['/', '\0']).unwrap_or(rest.len()).min(NAME_BYTES_MAX));
         let (name, mut held) = (&rest[..end], Vec::new());
         // The directories up to that name whose keys may sort after it.
         for length in (1..=name.len()).filter(|&at| name.as_bytes().get(at).is_none_or(|&byte| byte < b'/')) {

@@ -3,6 +3,7 @@
 #[path = "../../curvine/tests/common/mod.rs"]
 mod common;
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use common::{Finally, home, noise, run};
@@ -90,7 +91,7 @@ async fn reads_come_from_the_cache_or_else_from_the_same_object() {
         assert!(content(&store, "cache/b").await == data && store.counters().fallbacks > 0);
         let begun = store.get(&"cache/c".into()).await.unwrap();
         store.put(&"cache/c".into(), noise(2 << 20).into()).await.unwrap();
-        assert!(matches!(begun.bytes().await, Err(Error::Precondition { .. })));
+        assert_matches!(begun.bytes().await, Err(Error::Precondition { .. }));
     }
     until_cached(&store, "cache/b").await;
 }

@@ -12,7 +12,7 @@ macro_rules! suite {
         async fn $name() {
             let $store = &CurvineStore::new(curvine::Client::connect().await.unwrap(), &common::home()).unwrap();
             let _result = integration::$name($($argument),*).await;
-            $(assert!(matches!(_result, $result));)?
+            $(std::assert_matches!(_result, $result);)?
         }
     )*};
 }

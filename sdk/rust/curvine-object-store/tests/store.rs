@@ -3,6 +3,7 @@
 #[path = "../../curvine/tests/common/mod.rs"]
 mod common;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -68,7 +69,7 @@ async fn pages_of_any_size_give_the_keys_in_their_order() {
         }
         assert_eq!(listed, Vec::from_iter(expected), "prefix {prefix:?}, offset {offset:?}");
     }
-    assert!(matches!(store.list_paginated(Some("../"), Default::default()).await, Err(Error::InvalidPath { .. })));
+    assert_matches!(store.list_paginated(Some("../"), Default::default()).await, Err(Error::InvalidPath { .. }));
 }
 
 #[tokio::test]
@@ -121,7 +122,7 @@ async fn attributes_follow_a_copy_and_a_rename_into_another_attachment() {
     store.copy(&"a".into(), &"b".into()).await.unwrap();
     store.rename(&"b".into(), &"scratch/new/c".into()).await.unwrap();
     assert_eq!(store.get(&"scratch/new/c".into()).await.unwrap().attributes, attributes);
-    assert!(matches!(store.rename_if_not_exists(&"a".into(), &"scratch/new/c".into()).await, Err(Error::AlreadyExists { .. })));
+    assert_matches!(store.rename_if_not_exists(&"a".into(), &"scratch/new/c".into()).await, Err(Error::AlreadyExists { .. }));
     assert_eq!(keys(&store).await, ["a", "scratch/new/c"]);
 }
 
@@ -136,11 +137,11 @@ async fn a_writable_attachment_has_an_object_when_put_returns() {
         assert_eq!(std::fs::read_to_string(format!("{directory}/d/a")).unwrap(), text);
         assert_eq!(store.head(&"d/a".into()).await.unwrap().e_tag, put.e_tag);
         let update = store.put_opts(&"d/a".into(), "x".into(), PutMode::Update(put.into()).into()).await;
-        assert!(matches!(update, Err(Error::NotSupported { .. })), "{update:?}");
+        assert_matches!(update, Err(Error::NotSupported { .. }));
     }
     std::fs::write(format!("{directory}/d/commit"), "winner").unwrap();
     let late = store.put_opts(&"d/commit".into(), "loser".into(), PutMode::Create.into()).await;
-    assert!(matches!(late, Err(Error::AlreadyExists { .. })), "{late:?}");
+    assert_matches!(late, Err(Error::AlreadyExists { .. }));
     assert_eq!(content(&store, "d/commit").await, "winner");
 }
 
@@ -154,7 +155,7 @@ async fn a_key_counts_wherever_it_is_given() {
     for option in [("curvine.key_file", file.as_str()), ("curvine.key", key)] {
         let (store, path) = CurvineStore::from_url(&url, [option]).await.unwrap();
         assert_eq!(content(&store, "a").await, "x");
-        assert!(matches!(store.delete(&path).await, Err(Error::PermissionDenied { .. })));
+        assert_matches!(store.delete(&path).await, Err(Error::PermissionDenied { .. }));
     }
     let refusal = CurvineStore::from_url(&url, [("curvine.key", "hunter2")]).await.unwrap_err().to_string();
     assert!(refusal.contains("key") && !refusal.contains("hunter2"), "{refusal}");
@@ -187,7 +188,7 @@ async fn urls_options_and_denied_paths() {
         let (store, path) = CurvineStore::from_url(&url, options).await.unwrap();
         assert_eq!(store.head(&path).await.unwrap().size, size);
     }
-    assert!(matches!(from_url("cv://a", "curvine.typo", "").await, Err(Error::UnknownConfigurationKey { .. })));
+    assert_matches!(from_url("cv://a", "curvine.typo", "").await, Err(Error::UnknownConfigurationKey { .. }));
     assert!(from_url("cv://a", "curvine.timeout_ms", "1s").await.unwrap_err().to_string().contains("curvine.timeout_ms is '1s'"));
     assert!(from_url("cv://127.0.0.1:1/a", "", "").await.unwrap_err().to_string().contains("curvine.masters"));
 
@@ -195,7 +196,7 @@ async fn urls_options_and_denied_paths() {
         return;
     }
     let stranger = CurvineStore::new(Options::new().user(54321, 54321, []).connect().await.unwrap(), &home).unwrap();
-    assert!(matches!(stranger.put(&"new".into(), "x".into()).await, Err(Error::PermissionDenied { .. })));
+    assert_matches!(stranger.put(&"new".into(), "x".into()).await, Err(Error::PermissionDenied { .. }));
     store_at("/").await.client().set_mode(&home, 0o700).await.unwrap();
-    assert!(matches!(stranger.list_with_delimiter(None).await, Err(Error::PermissionDenied { .. })));
+    assert_matches!(stranger.list_with_delimiter(None).await, Err(Error::PermissionDenied { .. }));
 }

@@ -18,7 +18,7 @@ fn main() -> io::Result<()> {
         if entry.metadata.is_file() {
             let file = BufReader::new(client.open(Path::new(input).join(&entry.name))?);
             let count = file.split(b'\n').try_fold(0, |count, line| line.map(|_| count + 1))?;
-            counts += &format!("{} {count}\n", entry.name.to_string_lossy());
+            counts += &format!("{} {count}\n", entry.name.display());
         }
     }
     print!("{counts}");

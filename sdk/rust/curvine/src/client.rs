@@ -217,7 +217,9 @@ pub struct ReadDir {
 impl ReadDir {
     /// `None` at the end. After an error, another call tries the same page again.
     pub async fn next_entry(&mut self) -> io::Result<Option<DirEntry>> {
-        if let (true, Some(after)) = (self.page.is_empty(), &self.after) {
+        if self.page.is_empty()
+            && let Some(after) = &self.after
+        {
             let mut request = self.client.request(sys::CURVINE_READDIR, "list", &self.path, sys::CURVINE_FOLLOW)?;
             (request.raw.flags, request.raw.max) = (sys::CURVINE_LIST_ATTRS, PAGE_ENTRIES);
             request.name = after.as_bytes().to_vec();

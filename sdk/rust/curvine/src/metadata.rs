@@ -9,8 +9,9 @@ use curvine_sys as sys;
 pub struct Metadata(pub(crate) sys::curvine_attr);
 
 fn time(ns: u64) -> SystemTime {
-    let distance = Duration::from_nanos((ns as i64).unsigned_abs());
-    if (ns as i64) < 0 { SystemTime::UNIX_EPOCH - distance } else { SystemTime::UNIX_EPOCH + distance }
+    let ns = ns.cast_signed();
+    let distance = Duration::from_nanos(ns.unsigned_abs());
+    if ns < 0 { SystemTime::UNIX_EPOCH - distance } else { SystemTime::UNIX_EPOCH + distance }
 }
 
 #[allow(clippy::len_without_is_empty)] // as in std::fs

@@ -148,7 +148,9 @@ impl Request {
     unsafe fn reply(&mut self) -> io::Result<Reply> {
         if self.raw.result < 0 {
             let error = Error::new(self.raw.result, self.verb, self.subject());
-            if let (Some(file), sys::CURVINE_WRITE | sys::CURVINE_FLUSH | sys::CURVINE_FSYNC) = (&self.file, self.raw.op) {
+            if let Some(file) = &self.file
+                && matches!(self.raw.op, sys::CURVINE_WRITE | sys::CURVINE_FLUSH | sys::CURVINE_FSYNC)
+            {
                 file.fail(&error);
             }
             return Err(error.into());

@@ -2,6 +2,7 @@
 //! Both clients on a healthy cluster.
 mod common;
 
+use std::assert_matches;
 use std::ffi::OsStr;
 use std::io::{ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::ffi::OsStrExt;
@@ -183,7 +184,7 @@ async fn futures_and_clients_may_be_dropped_in_flight() {
     }
     for round in 0..20 {
         let found = other.read(format!("{home}/{round}.perhaps")).await.map_err(|error| error.kind());
-        assert!(matches!(found.as_deref(), Ok(b"x") | Err(ErrorKind::NotFound)), "{found:?}");
+        assert_matches!(found.as_deref(), Ok(b"x") | Err(ErrorKind::NotFound));
     }
     assert_eq!(other.metadata(format!("{home}/never")).await.unwrap_err().kind(), ErrorKind::NotFound);
 }
