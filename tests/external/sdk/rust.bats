@@ -55,8 +55,8 @@ counts_lines() {
     run -0 ldd "$CARGO_TARGET_DIR/debug/lines"
     lacks libcurvine
     # After a change to any folder of the library, Cargo must build it again.
-    built=$(dirname "$(ls -dt "$CARGO_TARGET_DIR"/debug/build/curvine-sys-*/out/obj | head -n 1)")
-    for folder in "$built"/obj/*; do grep -x "cargo::rerun-if-changed=.*/${folder##*/}" "$built/../output"; done
+    built=$(dirname "$(ls -dt "$CARGO_TARGET_DIR"/debug/build/curvine-sys/*/out/obj | head -n 1)")
+    for folder in "$built"/obj/*; do grep -x "cargo::rerun-if-changed=.*/${folder##*/}" "$built/../run/stdout"; done
 }
 
 @test "the store reads s3:// through the cache, and from the bucket while no worker responds" {
