@@ -1,11 +1,16 @@
 # The Python package. Its tools live in a venv below build/, in the versions of requirements-dev.txt.
-PYTHON ?= /usr/bin/python3
+PYTHON ?= python3
 py     := $(CURDIR)/build/python
 py_bin := $(py)/venv/bin
 
 ##@ Python
 .PHONY: python-wheel python-install python-check python-test python-long sdk-portable sdk-versions lint-python
-$(py)/venv/ready: sdk/python/requirements-dev.txt
+# This file changes only when the interpreter does. A venv that depends on it is then made anew.
+$(py)/interpreter: FORCE
+	@mkdir -p $(@D)
+	@now=$$($(PYTHON) -c 'import sys; print(sys.base_prefix, sys.version)') && { cmp -s - $@ <<< "$$now" || echo "$$now" > $@; }
+
+$(py)/venv/ready: sdk/python/requirements-dev.txt $(py)/interpreter
 	$(Q)$(PYTHON) -c 'import ensurepip, os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' 2> /dev/null || packaging/deps.sh all
 	$(Q)$(PYTHON) -m venv --clear $(@D)
 	$(Q)$(py_bin)/pip install -q --disable-pip-version-check --no-compile -r $<
