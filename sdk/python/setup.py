@@ -22,6 +22,10 @@ def field(file, pattern):
 
 
 class BuildWithLibrary(build_ext):
+    def get_ext_filename(self, fullname: str) -> str:
+        """With Python 3.15, setuptools adds the platform to this suffix. No older Python would find such a file."""
+        return re.sub(r"\.abi3-[^/]+\.so$", ".abi3.so", super().get_ext_filename(fullname))
+
     def run(self):
         jobs = [] if "MAKELEVEL" in os.environ else [f"-j{len(os.sched_getaffinity(0))}"]
         if not GIVEN and subprocess.run(["make", "-C", ROOT, *jobs, LIBRARY]).returncode:
@@ -42,7 +46,7 @@ setup(
             include_dirs=[str(ROOT / "client")],
             depends=[str(ROOT / LIBRARY)],
             extra_objects=[str(ROOT / LIBRARY)],
-            extra_compile_args=["-std=gnu17", "-Wall", "-fvisibility=hidden"],
+            extra_compile_args=["-std=gnu2x", "-Wall", "-fvisibility=hidden"],
             extra_link_args=["-Wl,--exclude-libs,ALL", *field("client/curvine.pc.in", r"^Libs.private: (.*)").split()],
         )
     ],

@@ -8,7 +8,8 @@
  * The interpreter lock guards all fields here.
  */
 #include <patchlevel.h>
-/* Of the stable ABI of 3.11 we use only buffers. Python 3.10 has the same ones, but its limited headers hide them. */
+/* Of the stable ABI of 3.11 we use only buffers. Python 3.10 has the same ones, but its limited headers hide them.
+ * We avoid Py_RETURN_NONE: with the headers of 3.12 it takes no reference, which 3.10 and 3.11 need. */
 #if PY_VERSION_HEX >= 0x030b0000
 #define Py_LIMITED_API 0x030b0000
 #endif
@@ -189,7 +190,7 @@ static PyObject *file_read_at_hand(PyObject *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "nK", &n, &offset))
         return NULL;
     if (n > AT_HAND_MAX)
-        Py_RETURN_NONE;
+        return Py_NewRef(Py_None);
     PyObject *bytes = PyBytes_FromStringAndSize(NULL, n);
     if (!bytes)
         return NULL;
@@ -415,7 +416,7 @@ static PyObject *request_cancel(PyObject *self, PyObject *unused)
     struct request *r = (struct request *)self;
     if (r->queue)
         curvine_cancel(r->handle->cv, &r->q);
-    Py_RETURN_NONE;
+    return Py_NewRef(Py_None);
 }
 
 static bool succeeded(const struct request *r)
@@ -521,7 +522,7 @@ static PyObject *queue_submit(PyObject *self, PyObject *args)
         return fail(result);
     Py_INCREF((PyObject *)r);
     r->queue = (struct queue *)Py_NewRef(self);
-    Py_RETURN_NONE;
+    return Py_NewRef(Py_None);
 }
 
 static PyObject *queue_take(PyObject *self, PyObject *wait)

@@ -6,6 +6,7 @@ import multiprocessing
 import os
 import pickle
 import random
+import sys
 import threading
 from pathlib import Path
 
@@ -192,3 +193,8 @@ def test_attach_without_the_program_cv_says_so(home, tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(FileNotFoundError, match="needs the program cv"):
         curvine.attach(f"file://{tmp_path}", f"{home}/store")
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="Python 3.10 builds an extension for itself alone")
+def test_the_extension_has_the_name_that_every_python_finds() -> None:
+    assert Path(curvine._native.__file__).name == "_native.abi3.so"
