@@ -30,7 +30,9 @@ python-check: ## install what is needed, build the wheel, and test it against a 
 python-install: python-wheel
 	$(Q)$(py_bin)/pip install -q --disable-pip-version-check --no-deps --force-reinstall $(py)/dist/*.whl
 
+# The first build of the S3 server takes longer than a test may.
 python-test: python-install $(if $(CV_BIN),,$(programs))
+	@tests/s3/install > /dev/null
 	$(Q)cd $(py) && CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) $(py_bin)/python -B -m pytest -q -p no:cacheprovider $(CURDIR)/sdk/python/tests
 
 python-long: python-wheel $(if $(CV_BIN),,$(programs)) ## the package with PyTorch, transformers, LMCache, DuckDB and datasets, and its installation (2 GB)
