@@ -77,6 +77,10 @@ def test_no_cluster(tmp_path):
         curvine.open("/f", client=curvine.Client(nowhere, timeout=3600))
 
 
+# Since 3.13, Python also reports the error of a file that a destructor closes.
+drops_a_file = pytest.mark.filterwarnings("ignore:Exception ignored .*/dropped:pytest.PytestUnraisableExceptionWarning")
+
+
 def test_masters_that_hang(cluster, home):
     patient, hasty = (fsspec.filesystem("cv", timeout=seconds, cache_names=False) for seconds in (3600, 3))
     assert patient.exists(home) and hasty.exists(home)
@@ -92,6 +96,7 @@ def test_masters_that_hang(cluster, home):
     assert patient.exists(home)
 
 
+@drops_a_file
 def test_workers_that_hang(cluster, home, cvfs, caplog):
     patient, hasty = (curvine.Client(timeout=seconds) for seconds in (3600, 3))
     cvfs.pipe(f"{home}/f", bytes(1 << 20))
@@ -115,6 +120,7 @@ def test_workers_that_hang(cluster, home, cvfs, caplog):
         assert reader.read() == bytes(1 << 20)
 
 
+@drops_a_file
 def test_a_failed_write_is_never_lost(home, caplog):
     file = curvine.open(f"{home}/closed", "wb", 0)
     file.seek(1 << 62)
