@@ -260,7 +260,7 @@ rpm: ## packages for RHEL and its like, into build/rpm
 release: ## all packages, with checksums and signed repositories, into build/release; as root (KEY=your key in gpg)
 	packaging/release/build
 
-build/site-tools/ready: packaging/site/requirements.txt
+build/site-tools/ready: packaging/site/requirements.txt $(py)/interpreter
 	$(Q)$(PYTHON) -m venv --clear $(@D)
 	$(Q)$(@D)/bin/pip install -q --disable-pip-version-check --no-compile -r $<
 	@touch $@
