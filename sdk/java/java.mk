@@ -25,7 +25,7 @@ $(java_native)/index: build/obj/sdk/java/src/main/c/native.o build/lib/libcurvin
 java-jar: java-deps ## the Hadoop file system, as sdk/java/target/curvine-hadoop-VERSION.jar
 	@$(MAKE) --no-print-directory java-native
 	@rm -f $(filter-out $(java_jar),$(wildcard sdk/java/target/curvine-hadoop-*.jar))
-	$(Q)MAKEFLAGS= $(mvn) -Dmaven.test.skip package
+	$(Q)MAKEFLAGS= $(mvn) -DskipTests package
 
 java-check: java-deps ## install what is needed, and run Hadoop's contract tests and ours against a local cluster (CV_BIN: its programs)
 	@packaging/deps.sh build

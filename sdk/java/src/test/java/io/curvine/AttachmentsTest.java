@@ -22,31 +22,30 @@ import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.fs.RawLocalFileSystem;
 import org.apache.hadoop.fs.RemoteIterator;
 import org.apache.hadoop.fs.Trash;
-import org.junit.After;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.TemporaryFolder;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 /** A local directory is the store, and Hadoop's local file system its usual connector. tests/external/sdk/unchanged.bats runs S3A. */
-public class AttachmentsTest extends InDirectory {
+class AttachmentsTest extends InDirectory {
     private static final byte[] DATA = noise(1 << 20);
 
-    @Rule
-    public final TemporaryFolder store = new TemporaryFolder();
+    @TempDir
+    java.nio.file.Path store;
 
     private void attach(String mode) throws Exception {
-        Files.write(store.newFile("a").toPath(), DATA);
-        Files.write(store.newFile("b").toPath(), DATA);
-        Cluster.run("cv", "mount", "--mode", mode, "file://" + store.getRoot(), ":" + home + "/s");
+        Files.write(store.resolve("a"), DATA);
+        Files.write(store.resolve("b"), DATA);
+        Cluster.run("cv", "mount", "--mode", mode, "file://" + store, ":" + home + "/s");
     }
 
-    @After
-    public void detach() throws Exception {
+    @AfterEach
+    void detach() throws Exception {
         Cluster.run("cv", "umount", "-y", "--force", ":" + home + "/s");
     }
 
     private Path url(String name) {
-        return new Path("file://" + store.getRoot() + "/" + name);
+        return new Path("file://" + store + "/" + name);
     }
 
     /** Each time gets a session of its own, which knows the new attachment. */
@@ -57,7 +56,7 @@ public class AttachmentsTest extends InDirectory {
     }
 
     @Test
-    public void aJobReadsFromTheCacheWhatItHasJustWritten() throws Exception {
+    void aJobReadsFromTheCacheWhatItHasJustWritten() throws Exception {
         attach("cache");
         CachedFileSystem cached = cached(60_000);
         assertThat(get(cached, url("a"))).isEqualTo(DATA);
@@ -74,7 +73,7 @@ public class AttachmentsTest extends InDirectory {
     }
 
     @Test
-    public void readsGoOnFromTheSameObjectWhileNoWorkerAnswers() throws Exception {
+    void readsGoOnFromTheSameObjectWhileNoWorkerAnswers() throws Exception {
         attach("cache");
         CachedFileSystem cached = cached(1000);
         while (cached.getCounters().get("read_bytes") == 0) {
@@ -83,7 +82,7 @@ public class AttachmentsTest extends InDirectory {
         try (FSDataInputStream replaced = cached.open(url("a"))) {
             Cluster.run("signal-daemon", "STOP", "cv-worker");
             assertThat(get(cached, url("b"))).isEqualTo(DATA);
-            Files.write(store.getRoot().toPath().resolve("a"), noise(2 << 20));
+            Files.write(store.resolve("a"), noise(2 << 20));
             assertThatThrownBy(replaced::read).hasMessageContaining("has changed since it was opened");
         } finally {
             Cluster.run("signal-daemon", "CONT", "cv-worker");
@@ -95,7 +94,7 @@ public class AttachmentsTest extends InDirectory {
     }
 
     @Test
-    public void modeFsShowsWhatTheStoreLacks() throws Exception {
+    void modeFsShowsWhatTheStoreLacks() throws Exception {
         attach("fs");
         Cluster.run("cv", "sync", "pause", ":" + home + "/s");
         put("s/a", noise(7));
@@ -107,14 +106,14 @@ public class AttachmentsTest extends InDirectory {
             cached.getConf().set("fs.AbstractFileSystem.file.impl", CachedAbstractFileSystem.class.getName());
             assertThat(FileContext.getFileContext(cached.getUri(), cached.getConf()).getFileStatus(url("a")).getLen()).isEqualTo(7);
         }
-        assertThat(store.getRoot().list()).containsOnly("a", "b");
+        assertThat(store.toFile().list()).containsOnly("a", "b");
     }
 
     @Test
-    public void aTreeThatContainsModeFsIsNotLeftToTheStore() throws Exception {
+    void aTreeThatContainsModeFsIsNotLeftToTheStore() throws Exception {
         try (CachedFileSystem cached = cached(60_002)) {
             assertThat(cached.mkdirs(url("top/in"))).isTrue();
-            Cluster.run("cv", "mount", "--mode", "fs", "file://" + store.getRoot() + "/top/in", ":" + home + "/s");
+            Cluster.run("cv", "mount", "--mode", "fs", "file://" + store + "/top/in", ":" + home + "/s");
             assertThat(cached.listStatus(url("top"))).hasSize(1);
             assertThatThrownBy(() -> cached.listFiles(url("top"), true)).hasMessageContaining("attached in mode fs");
             assertThatThrownBy(() -> cached.rename(url("top"), url("other"))).hasMessageContaining("attached in mode fs");
@@ -123,7 +122,7 @@ public class AttachmentsTest extends InDirectory {
     }
 
     @Test
-    public void hadoopsTrashWorks() throws Exception {
+    void hadoopsTrashWorks() throws Exception {
         attach("fs");
         Trash trash = new Trash(fs, Cluster.conf("fs.trash.interval", "60"));
         assertThat(trash.moveToTrash(at("s/a"))).isTrue();
@@ -134,7 +133,7 @@ public class AttachmentsTest extends InDirectory {
     }
 
     @Test
-    public void aListingWithLocationsOpensNoFile() throws Exception {
+    void aListingWithLocationsOpensNoFile() throws Exception {
         attach("fs");
         for (int i = 0; i < 30; i++) {
             put("s/" + i, noise(10_000));
@@ -149,9 +148,9 @@ public class AttachmentsTest extends InDirectory {
     }
 
     @Test
-    public void theHostsOfLargeFilesComeByThePage() throws Exception {
+    void theHostsOfLargeFilesComeByThePage() throws Exception {
         for (int i = 0; i < 1100; i++) {
-            try (RandomAccessFile file = new RandomAccessFile(store.newFile("large" + i), "rw")) {
+            try (RandomAccessFile file = new RandomAccessFile(store.resolve("large" + i).toFile(), "rw")) {
                 file.setLength(16 << 20);
             }
         }
@@ -171,7 +170,7 @@ public class AttachmentsTest extends InDirectory {
     }
 
     @Test
-    public void aSecretIsRedactedAndAKeystoreMayLieInCurvine() throws Exception {
+    void aSecretIsRedactedAndAKeystoreMayLieInCurvine() throws Exception {
         attach("fs");
         assertThat(new ConfigRedactor(Cluster.conf()).redact("fs.cv.secret", "hush")).doesNotContain("hush");
         assertThat(new Settings(Cluster.ROOT, Cluster.conf("fs.cv.secret", "hush")).key).isEqualTo("hush");
@@ -179,7 +178,7 @@ public class AttachmentsTest extends InDirectory {
     }
 
     @Test
-    public void fileContextCommitsInModeFs() throws Exception {
+    void fileContextCommitsInModeFs() throws Exception {
         attach("fs");
         Cluster.run("cv", "sync", "pause", ":" + home + "/s");
         try (CachedFileSystem cached = cached(60_003)) {
@@ -197,7 +196,7 @@ public class AttachmentsTest extends InDirectory {
             assertThat(cached.getTrashRoot(url("d")).toString()).startsWith(url(".Trash").toString());
             assertThat(get(fs, at("s/a"))).isEmpty();
         }
-        assertThat(store.getRoot().list()).containsOnly("a", "b");
-        assertThat(store.getRoot().toPath().resolve("a")).hasBinaryContent(DATA);
+        assertThat(store.toFile().list()).containsOnly("a", "b");
+        assertThat(store.resolve("a")).hasBinaryContent(DATA);
     }
 }

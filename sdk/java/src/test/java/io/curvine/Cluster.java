@@ -2,14 +2,13 @@
 package io.curvine;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.Assume.assumeTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import java.io.IOException;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.security.PrivilegedExceptionAction;
 
-import org.apache.commons.io.IOUtils;
 import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.security.UserGroupInformation;
@@ -38,7 +37,7 @@ final class Cluster {
 
     static FileSystem connectAs(String user, String... settings) throws IOException, InterruptedException {
         Native.load();
-        assumeTrue("over a unix socket, only root may act for another user", Native.processIds()[0] == 0);
+        assumeTrue(Native.processIds()[0] == 0, "over a unix socket, only root may act for another user");
         return UserGroupInformation.createRemoteUser(user).doAs((PrivilegedExceptionAction<FileSystem>) () -> connect(settings));
     }
 
@@ -49,7 +48,7 @@ final class Cluster {
 
     static String run(String... command) throws IOException, InterruptedException {
         Process process = new ProcessBuilder(command).redirectErrorStream(true).start();
-        String output = IOUtils.toString(process.getInputStream(), StandardCharsets.UTF_8);
+        String output = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
         assertThat(process.waitFor()).as("%s: %s", String.join(" ", command), output).isZero();
         return output;
     }

@@ -30,120 +30,134 @@ import org.apache.hadoop.fs.contract.AbstractContractSetTimesTest;
 import org.apache.hadoop.fs.contract.AbstractContractUnbufferTest;
 import org.apache.hadoop.fs.contract.AbstractContractVectoredReadTest;
 import org.apache.hadoop.fs.contract.AbstractFSContract;
-import org.junit.Before;
-import org.junit.experimental.runners.Enclosed;
-import org.junit.runner.RunWith;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Nested;
 
 /** Hadoop's own tests of a file system. docs/reference/tested.md says which of them do not apply. */
-@RunWith(Enclosed.class)
-public class HadoopContractTest {
-    public static class Append extends AbstractContractAppendTest {
+class HadoopContractTest {
+    @Nested
+    class Append extends AbstractContractAppendTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class BulkDelete extends AbstractContractBulkDeleteTest {
+    @Nested
+    class BulkDelete extends AbstractContractBulkDeleteTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class ContentSummary extends AbstractContractContentSummaryTest {
+    @Nested
+    class ContentSummary extends AbstractContractContentSummaryTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class CopyFromLocal extends AbstractContractCopyFromLocalTest {
+    @Nested
+    class CopyFromLocal extends AbstractContractCopyFromLocalTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class Create extends AbstractContractCreateTest {
+    @Nested
+    class Create extends AbstractContractCreateTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class Delete extends AbstractContractDeleteTest {
+    @Nested
+    class Delete extends AbstractContractDeleteTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class GetEnclosingRoot extends AbstractContractGetEnclosingRoot {
+    @Nested
+    class GetEnclosingRoot extends AbstractContractGetEnclosingRoot {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class GetFileStatus extends AbstractContractGetFileStatusTest {
+    @Nested
+    class GetFileStatus extends AbstractContractGetFileStatusTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class Mkdir extends AbstractContractMkdirTest {
+    @Nested
+    class Mkdir extends AbstractContractMkdirTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class Open extends AbstractContractOpenTest {
+    @Nested
+    class Open extends AbstractContractOpenTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class Rename extends AbstractContractRenameTest {
+    @Nested
+    class Rename extends AbstractContractRenameTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class RootDirectory extends AbstractContractRootDirectoryTest {
+    @Nested
+    class RootDirectory extends AbstractContractRootDirectoryTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class Seek extends AbstractContractSeekTest {
+    @Nested
+    class Seek extends AbstractContractSeekTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class SetTimes extends AbstractContractSetTimesTest {
+    @Nested
+    class SetTimes extends AbstractContractSetTimesTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class Unbuffer extends AbstractContractUnbufferTest {
+    @Nested
+    class Unbuffer extends AbstractContractUnbufferTest {
         @Override
         protected AbstractFSContract createContract(Configuration conf) {
             return new CurvineContract(conf);
         }
     }
 
-    public static class VectoredRead extends AbstractContractVectoredReadTest {
-        public VectoredRead(String bufferType) {
+    @Nested
+    class VectoredRead extends AbstractContractVectoredReadTest {
+        VectoredRead(String bufferType) {
             super(bufferType);
         }
 
@@ -153,15 +167,17 @@ public class HadoopContractTest {
         }
     }
 
-    public static class FileSystemBase extends FileSystemContractBaseTest {
-        @Before
-        public void connect() throws IOException {
+    @Nested
+    class FileSystemBase extends FileSystemContractBaseTest {
+        @BeforeEach
+        void connect() throws IOException {
             fs = Cluster.connect();
         }
     }
 
-    public static class FileSystemOperations extends FSMainOperationsBaseTest {
-        public FileSystemOperations() {
+    @Nested
+    class FileSystemOperations extends FSMainOperationsBaseTest {
+        FileSystemOperations() {
             super("/operations");
         }
 
@@ -175,8 +191,9 @@ public class HadoopContractTest {
         }
     }
 
-    public static class FileContextOperations extends FileContextMainOperationsBaseTest {
-        @Before
+    @Nested
+    class FileContextOperations extends FileContextMainOperationsBaseTest {
+        @BeforeEach
         @Override
         public void setUp() throws Exception {
             fc = FileContext.getFileContext(Cluster.ROOT, Cluster.conf());
@@ -194,8 +211,9 @@ public class HadoopContractTest {
         }
     }
 
-    public static class FileContextMkdir extends FileContextCreateMkdirBaseTest {
-        @Before
+    @Nested
+    class FileContextMkdir extends FileContextCreateMkdirBaseTest {
+        @BeforeEach
         @Override
         public void setUp() throws Exception {
             fc = FileContext.getFileContext(Cluster.ROOT, Cluster.conf());

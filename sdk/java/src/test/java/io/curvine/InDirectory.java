@@ -10,29 +10,24 @@ import java.util.UUID;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.io.IOUtils;
-import org.junit.After;
-import org.junit.Before;
-import org.junit.Rule;
-import org.junit.rules.Timeout;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
 
 /** Gives each test a file system and a directory. */
-public abstract class InDirectory {
+abstract class InDirectory {
     static final long SEED = Long.parseLong(System.getenv().getOrDefault("SEED", "1"));
-
-    @Rule
-    public final Timeout timeout = Timeout.seconds(120);
 
     final String home = "/" + UUID.randomUUID();
     CurvineFileSystem fs;
 
-    @Before
-    public void makeDirectory() throws IOException {
+    @BeforeEach
+    void makeDirectory() throws IOException {
         fs = Cluster.connect();
         fs.mkdirs(new Path(home));
     }
 
-    @After
-    public void removeDirectory() throws IOException {
+    @AfterEach
+    void removeDirectory() throws IOException {
         try (FileSystem closing = fs) {
             closing.delete(new Path(home), true);
         }

@@ -2,8 +2,8 @@
 package io.curvine;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.Assert.assertArrayEquals;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.io.FileNotFoundException;
 import java.io.IOException;
@@ -22,16 +22,15 @@ import org.apache.hadoop.fs.XAttrSetFlag;
 import org.apache.hadoop.fs.permission.FsAction;
 import org.apache.hadoop.fs.permission.FsPermission;
 import org.apache.hadoop.security.AccessControlException;
-import org.junit.Rule;
-import org.junit.Test;
-import org.junit.rules.TemporaryFolder;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
-public class NamesTest extends InDirectory {
-    @Rule
-    public final TemporaryFolder store = new TemporaryFolder();
+class NamesTest extends InDirectory {
+    @TempDir
+    java.nio.file.Path store;
 
     @Test
-    public void oddNamesArriveAsTheyAre() throws Exception {
+    void oddNamesArriveAsTheyAre() throws Exception {
         String[] names = {"%20 #?", "12:30", "a\\b*", "\u00e9\ud83d\ude00"};
         for (String name : names) {
             put(name, noise(3));
@@ -48,7 +47,7 @@ public class NamesTest extends InDirectory {
     }
 
     @Test
-    public void aListingHasManyPages() throws IOException {
+    void aListingHasManyPages() throws IOException {
         try (FileSystem quick = Cluster.connect("fs.cv.own_directories", "true")) {
             for (int i = 0; i < 2100; i++) {
                 quick.create(at("many/" + (10_000 + i))).close();
@@ -60,7 +59,7 @@ public class NamesTest extends InDirectory {
     }
 
     @Test
-    public void aKnownPathCostsNoRequestAndStillShowsChanges() throws IOException {
+    void aKnownPathCostsNoRequestAndStillShowsChanges() throws IOException {
         Path path = put("file", noise(10));
         fs.getFileStatus(path);
         long hits = fs.getCounters().get("name_hits");
@@ -75,7 +74,7 @@ public class NamesTest extends InDirectory {
     }
 
     @Test
-    public void eachFileSystemActsForItsUser() throws Exception {
+    void eachFileSystemActsForItsUser() throws Exception {
         Path secret = put("secret", noise(10));
         fs.setPermission(secret, new FsPermission("600"));
         fs.mkdirs(at("open"));
@@ -103,7 +102,7 @@ public class NamesTest extends InDirectory {
     }
 
     @Test
-    public void truncateOnlyShortens() throws IOException {
+    void truncateOnlyShortens() throws IOException {
         Path path = put("file", noise(100_000));
         assertThrows(HadoopIllegalArgumentException.class, () -> fs.truncate(path, 100_001));
         assertThrows(FileNotFoundException.class, () -> fs.truncate(new Path(home), 0));
@@ -113,7 +112,7 @@ public class NamesTest extends InDirectory {
     }
 
     @Test
-    public void extendedAttributesAreKept() throws IOException {
+    void extendedAttributesAreKept() throws IOException {
         Path path = put("file", noise(1));
         assertThat(fs.listXAttrs(path)).isEmpty();
         fs.setXAttr(path, "user.a", noise(20));
@@ -126,12 +125,11 @@ public class NamesTest extends InDirectory {
     }
 
     @Test
-    public void anAttachmentIsReadAndIsSafeFromADeleteAroundIt() throws Exception {
-        java.nio.file.Path directory = store.getRoot().toPath();
-        Files.write(directory.resolve("data"), noise(3_000_000));
-        Files.createSymbolicLink(directory.resolve("link"), directory.getFileSystem().getPath("data"));
-        Files.createSymbolicLink(directory.resolve("nowhere"), directory.getFileSystem().getPath("missing"));
-        Cluster.run("cv", "mount", "file://" + directory, ":" + home + "/store");
+    void anAttachmentIsReadAndIsSafeFromADeleteAroundIt() throws Exception {
+        Files.write(store.resolve("data"), noise(3_000_000));
+        Files.createSymbolicLink(store.resolve("link"), store.getFileSystem().getPath("data"));
+        Files.createSymbolicLink(store.resolve("nowhere"), store.getFileSystem().getPath("missing"));
+        Cluster.run("cv", "mount", "file://" + store, ":" + home + "/store");
         try {
             long missed = fs.getCounters().get("missed_bytes");
             assertThat(fs.listStatus(at("store"))).extracting(FileStatus::getLen).containsExactly(3_000_000L, 3_000_000L);
@@ -146,23 +144,22 @@ public class NamesTest extends InDirectory {
     }
 
     @Test
-    public void theStoreGetsTheFileOfOneAttempt() throws Exception {
-        java.nio.file.Path directory = store.getRoot().toPath();
-        Cluster.run("cv", "mount", "--rw", "file://" + directory, ":" + home + "/store");
+    void theStoreGetsTheFileOfOneAttempt() throws Exception {
+        Cluster.run("cv", "mount", "--rw", "file://" + store, ":" + home + "/store");
         try {
             try (FSDataOutputStream first = fs.create(at("store/part"))) {
                 first.writeBytes("AAAA");
                 fs.setPermission(at("store/part"), new FsPermission("600"));
                 assertThat(fs.listStatus(at("store"))).isEmpty();
                 first.hflush();
-                assertThat(directory.resolve("part")).hasContent("AAAA");
+                assertThat(store.resolve("part")).hasContent("AAAA");
                 put("store/part", noise(12));
                 first.writeBytes("AAAA");
             }
-            assertArrayEquals(noise(12), Files.readAllBytes(directory.resolve("part")));
+            assertArrayEquals(noise(12), Files.readAllBytes(store.resolve("part")));
             assertThat(fs.getFileStatus(at("store/part")).getPermission()).isEqualTo(new FsPermission("600"));
             OutputStream late = fs.create(at("store/commit"), false);
-            Files.write(directory.resolve("commit"), noise(7));
+            Files.write(store.resolve("commit"), noise(7));
             assertThrows(FileAlreadyExistsException.class, late::close);
             assertThat(fs.getFileStatus(at("store/commit")).getLen()).isEqualTo(7);
         } finally {
@@ -171,19 +168,18 @@ public class NamesTest extends InDirectory {
     }
 
     @Test
-    public void aWritableAttachmentHasAFileWhenItIsClosed() throws Exception {
-        java.nio.file.Path directory = store.getRoot().toPath();
-        Files.write(directory.resolve("data"), noise(9000));
-        Cluster.run("cv", "mount", "--rw", "file://" + directory, ":" + home + "/store");
+    void aWritableAttachmentHasAFileWhenItIsClosed() throws Exception {
+        Files.write(store.resolve("data"), noise(9000));
+        Cluster.run("cv", "mount", "--rw", "file://" + store, ":" + home + "/store");
         try {
             try (OutputStream out = fs.create(at("store/data"))) {
                 out.write(noise(200_000));
-                assertArrayEquals(noise(9000), Files.readAllBytes(directory.resolve("data")));
+                assertArrayEquals(noise(9000), Files.readAllBytes(store.resolve("data")));
             }
-            assertArrayEquals(noise(200_000), Files.readAllBytes(directory.resolve("data")));
+            assertArrayEquals(noise(200_000), Files.readAllBytes(store.resolve("data")));
             put("store/task/part", noise(10));
             assertThat(fs.rename(at("store/task"), at("store/done"))).isTrue();
-            assertArrayEquals(noise(10), Files.readAllBytes(directory.resolve("done/part")));
+            assertArrayEquals(noise(10), Files.readAllBytes(store.resolve("done/part")));
             Path outside = put("outside", noise(1));
             assertThat(assertThrows(IOException.class, () -> fs.rename(outside, at("store")))).hasMessageContaining("one attachment");
         } finally {

@@ -5,19 +5,17 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import java.io.BufferedReader;
 import java.io.IOException;
-import java.io.InputStreamReader;
 import java.net.URI;
-import java.nio.charset.StandardCharsets;
 import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
 import org.apache.hadoop.conf.Configuration;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
 /** A method of a parent class that takes a path would pass mode fs, unless we override it. */
-public class RoutesTest {
+class RoutesTest {
     private static final Pattern WITH_PATH = Pattern.compile("\\w+\\(.*fs\\.(Path|FileStatus)\\b.*\\)");
     private static final String ONLY_TEXT = "checkPath|makeQualified|setWorkingDirectory";
 
@@ -25,8 +23,7 @@ public class RoutesTest {
     private static Set<String> methodsOf(String name) throws IOException {
         String classPath = System.getProperty("java.class.path");
         Process javap = new ProcessBuilder("javap", "-protected", "-cp", classPath, name).start();
-        try (BufferedReader out = new BufferedReader(
-                new InputStreamReader(javap.getInputStream(), StandardCharsets.UTF_8))) {
+        try (BufferedReader out = javap.inputReader()) {
             return out.lines().map(WITH_PATH::matcher).filter(Matcher::find).map(Matcher::group)
                     .collect(Collectors.toSet());
         }
@@ -41,7 +38,7 @@ public class RoutesTest {
     }
 
     @Test
-    public void theFilterRoutesEachCall() throws IOException {
+    void theFilterRoutesEachCall() throws IOException {
         String ofTheWholeStore = "getDefault(BlockSize|Replication)|getEnclosingRoot|getServerDefaults|getStatus";
         String administerTheStore =
                 "(create|delete|rename)Snapshot|(get|set|unset|satisfy)StoragePolicy|listCorruptFileBlocks";
@@ -51,7 +48,7 @@ public class RoutesTest {
     }
 
     @Test
-    public void s3aRoutesEachCall() throws IOException {
+    void s3aRoutesEachCall() throws IOException {
         String ofSettings = "allowAuthoritative|hasPathCapability|isMagicCommitPath|pathToKey|qualify";
         String builtOnRouted = "cancelDeleteOnExit|deleteOnExit|globStatus|listLocatedStatus";
         String internal = "createBulkDeleteCallbacks|createReadContext|entryPoint|getObjectMetadata"
@@ -61,7 +58,7 @@ public class RoutesTest {
     }
 
     @Test
-    public void aBucketsOwnEndpointComesFirst() {
+    void aBucketsOwnEndpointComesFirst() {
         Configuration conf = Cluster.conf("fs.s3a.endpoint", "all:9000", "fs.s3a.bucket.b.endpoint", "own:9000");
         assertThat(Endpoints.inSettings(URI.create("s3a://a"), conf)).isEqualTo("all:9000");
         assertThat(Endpoints.inSettings(URI.create("s3a://b"), conf)).isEqualTo("own:9000");
@@ -73,7 +70,7 @@ public class RoutesTest {
     }
 
     @Test
-    public void otherSettingsChooseTheStoreToo() {
+    void otherSettingsChooseTheStoreToo() {
         assertThat(endpointOf("s3a://b", "fs.s3a.endpoint", "all", "fs.s3a.bucket.b.accesspoint.arn", "arn:p"))
                 .isEqualTo("arn:p");
         assertThat(endpointOf("s3a://b", "fs.s3a.endpoint.region", "cn-north-1")).isEqualTo("?region=cn-north-1");
@@ -88,7 +85,7 @@ public class RoutesTest {
     }
 
     @Test
-    public void anAccountsOwnEndpointComesFirst() {
+    void anAccountsOwnEndpointComesFirst() {
         Configuration conf = Cluster.conf("fs.azure.abfs.endpoint", "all:1", "fs.azure.abfs.endpoint.b.x", "own:1",
                 "fs.azure.abfs.endpoint.c.x", "without-port");
         assertThat(Endpoints.inSettings(URI.create("abfs://data@a.x"), conf)).isEqualTo("all:1/a");

@@ -2,8 +2,8 @@
 package io.curvine;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.Assert.assertArrayEquals;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.io.EOFException;
 import java.io.IOException;
@@ -26,15 +26,15 @@ import org.apache.hadoop.fs.FSDataOutputStream;
 import org.apache.hadoop.fs.FileRange;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
-public class StreamsTest extends InDirectory {
+class StreamsTest extends InDirectory {
     private static int anyLength(Random random, int max) {
         return Math.min(max, random.nextInt(2 << random.nextInt(23)));
     }
 
     @Test
-    public void everyWayToWriteAndReadGivesTheSameBytes() throws Exception {
+    void everyWayToWriteAndReadGivesTheSameBytes() throws Exception {
         Random random = new Random(SEED);
         for (int size : new int[] {1, 4097, 65_536, 65_537, 13_000_001}) {
             byte[] content = noise(size);
@@ -91,7 +91,7 @@ public class StreamsTest extends InDirectory {
     }
 
     @Test
-    public void anotherHostSeesWhatIsFlushed() throws IOException {
+    void anotherHostSeesWhatIsFlushed() throws IOException {
         try (FileSystem other = Cluster.connectApart(); FSDataOutputStream out = fs.create(at("log"))) {
             byte[] content = noise(300_000);
             out.write(content, 0, 10);
@@ -108,7 +108,7 @@ public class StreamsTest extends InDirectory {
     }
 
     @Test
-    public void overwritingLeavesTheOldFileToItsReadersAndWriters() throws IOException {
+    void overwritingLeavesTheOldFileToItsReadersAndWriters() throws IOException {
         Path path = put("file", noise(200_000));
         try (FSDataInputStream reader = fs.open(path); FSDataOutputStream late = fs.append(path)) {
             put("file", noise(100_000));
@@ -122,7 +122,7 @@ public class StreamsTest extends InDirectory {
     }
 
     @Test
-    public void aStreamMayBeClosedWhileOthersRead() throws Exception {
+    void aStreamMayBeClosedWhileOthersRead() throws Exception {
         FSDataInputStream in = fs.open(put("file", noise(3_000_000)));
         ExecutorService threads = Executors.newFixedThreadPool(4);
         CountDownLatch reading = new CountDownLatch(40);
@@ -144,7 +144,7 @@ public class StreamsTest extends InDirectory {
     }
 
     @Test
-    public void closingTheFileSystemCompletesItsWritersAndLeavesItsReaders() throws IOException {
+    void closingTheFileSystemCompletesItsWritersAndLeavesItsReaders() throws IOException {
         put("old", noise(100_000));
         FileSystem other = Cluster.connectApart();
         other.create(at("new")).write(noise(9000));
@@ -157,7 +157,7 @@ public class StreamsTest extends InDirectory {
     }
 
     @Test
-    public void aForgottenReaderGivesItsSessionBack() throws IOException {
+    void aForgottenReaderGivesItsSessionBack() throws IOException {
         Path path = put("file", noise(100_000));
         Configuration conf = Cluster.conf("fs.cv.rpc_timeout_ms", "30001");
         Session session = Session.of(new Settings(Cluster.ROOT, conf));
@@ -174,7 +174,7 @@ public class StreamsTest extends InDirectory {
     }
 
     @Test
-    public void blockLocationsNameHostsAndCoverHoles() throws Exception {
+    void blockLocationsNameHostsAndCoverHoles() throws Exception {
         long block = fs.getDefaultBlockSize(at("file"));
         Path path = put("file", noise(100_000));
         Namespace namespace = new Namespace(Session.of(new Settings(Cluster.ROOT, Cluster.conf())), Native.processIds());

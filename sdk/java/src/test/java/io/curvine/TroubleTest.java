@@ -2,8 +2,8 @@
 package io.curvine;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.junit.Assert.assertArrayEquals;
-import static org.junit.Assert.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.io.IOException;
 import java.io.OutputStream;
@@ -13,7 +13,6 @@ import java.net.URI;
 import java.nio.file.Files;
 import java.nio.file.Paths;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.UUID;
@@ -35,9 +34,9 @@ import org.apache.hadoop.fs.FileContext;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
 import org.apache.hadoop.security.AccessControlException;
-import org.junit.Test;
+import org.junit.jupiter.api.Test;
 
-public class TroubleTest extends InDirectory {
+class TroubleTest extends InDirectory {
     private static final String NOBODY = "unix:" + System.getenv("CURVINE_LOCAL") + "/nobody.sock";
 
     private static IOException refusal(String uri, String... settings) {
@@ -62,14 +61,14 @@ public class TroubleTest extends InDirectory {
     }
 
     @Test
-    public void theGuideQuotesTheErrorForTwoSlashes() throws Exception {
+    void theGuideQuotesTheErrorForTwoSlashes() throws Exception {
         String printed = System.getenv("CURVINE_LOCAL") + "/printed";
-        Files.write(Paths.get(printed), Arrays.asList(refusal("cv://data/x").toString()));
+        Files.write(Paths.get(printed), List.of(refusal("cv://data/x").toString()));
         Cluster.run("bash", "-c", ". ../../tests/system/shown.bash && shown hadoop \"$0\"", printed);
     }
 
     @Test
-    public void wrongSettingsAreNamed() {
+    void wrongSettingsAreNamed() {
         assertThat(refusal("cv://data/x")).hasMessageContaining("fs.cv.data.master_addrs is not set").hasMessageContaining("cv:///data");
         assertThat(refusal("cv:///", "fs.cv.master_addrs", "127.0.0.1:port")).hasMessageContaining("'127.0.0.1:port'");
         assertThat(refusal("cv://default/", "fs.cv.master_addrs", "127.0.0.1:port")).hasMessageContaining("'127.0.0.1:port'");
@@ -85,7 +84,7 @@ public class TroubleTest extends InDirectory {
     }
 
     @Test
-    public void theSettingsOfTheRustCurvineWork() throws Exception {
+    void theSettingsOfTheRustCurvineWork() throws Exception {
         put("file", noise(10));
         Matcher address = Pattern.compile("(?m)^master .*?(127\\.0\\.0\\.1:\\d+)").matcher(Cluster.run("cv", "node", "list"));
         List<String> masters = new ArrayList<>();
@@ -106,7 +105,7 @@ public class TroubleTest extends InDirectory {
     }
 
     @Test
-    public void aKeyCountsWhereverItIsGiven() throws Exception {
+    void aKeyCountsWhereverItIsGiven() throws Exception {
         Path file = put("file", noise(10));
         String keyFile = System.getenv("CURVINE_LOCAL") + "/java.key";
         Cluster.run("cv", "auth", "add", "java", "--role", "read-only", "--file", keyFile);
@@ -121,7 +120,7 @@ public class TroubleTest extends InDirectory {
     }
 
     @Test
-    public void silentMastersEndACallAtItsDeadline() throws Exception {
+    void silentMastersEndACallAtItsDeadline() throws Exception {
         try (FileSystem hasty = connectHastily()) {
             Cluster.run("signal-daemon", "STOP", "cv-master");
             try {
@@ -134,7 +133,7 @@ public class TroubleTest extends InDirectory {
     }
 
     @Test
-    public void theErrorOfAWriteComesAgainUpToClose() throws Exception {
+    void theErrorOfAWriteComesAgainUpToClose() throws Exception {
         FileSystem hasty = connectHastily();
         FSDataOutputStream out = inTime(() -> hasty.create(at("file-" + UUID.randomUUID())));
         inTime(() -> hasty.create(at("forgotten-" + UUID.randomUUID()))).write(noise(100_000));
@@ -158,14 +157,14 @@ public class TroubleTest extends InDirectory {
     }
 
     private static String[] java(String... arguments) {
-        List<String> command = new ArrayList<>(Arrays.asList(System.getProperty("java.home") + "/bin/java", "-XX:TieredStopAtLevel=1",
+        List<String> command = new ArrayList<>(List.of(System.getProperty("java.home") + "/bin/java", "-XX:TieredStopAtLevel=1",
                 "-cp", System.getProperty("java.class.path")));
-        command.addAll(Arrays.asList(arguments));
-        return command.toArray(new String[0]);
+        command.addAll(List.of(arguments));
+        return command.toArray(String[]::new);
     }
 
     @Test
-    public void filesThatAreLeftOpenAreCompleteAfterTheExit() throws Exception {
+    void filesThatAreLeftOpenAreCompleteAfterTheExit() throws Exception {
         put("2", noise(1));
         Cluster.run(java(TroubleTest.class.getName(), home + "/1", home + "/2"));
         assertArrayEquals(noise(9000), get(fs, at("1")));
@@ -173,7 +172,7 @@ public class TroubleTest extends InDirectory {
     }
 
     @Test
-    public void aJobGoesOnWhenTheLeaderIsKilled() throws Exception {
+    void aJobGoesOnWhenTheLeaderIsKilled() throws Exception {
         byte[] content = noise(70_000);
         AtomicBoolean stop = new AtomicBoolean();
         Semaphore steps = new Semaphore(0);
