@@ -65,7 +65,7 @@
     <dependency>
       <groupId>org.assertj</groupId>
       <artifactId>assertj-core</artifactId>
-      <version>3.27.7</version>
+      <version>3.12.2</version> <!-- Hadoop's tests are compiled against this one, and 3.27 lacks methods that they call -->
       <scope>test</scope>
     </dependency>
   </dependencies>
