@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The jar as users meet it: outside the checkout, and in Spark. `make java` builds it and runs this.
+# The jar as users meet it: outside the checkout, and in Spark. `make java` builds it and runs this. It needs micromamba.
 # run-bats: 150 s
 
 load ../../system/lib
@@ -7,20 +7,20 @@ load ../../system/s3
 load bucket
 load spark
 
-counts_lines() { # CLASS-PATH
-    javac --release 8 -Xlint:all,-options -Werror -cp "$1" -d . "$CV_ROOT/sdk/java/examples/Lines.java"
+counts_lines() { # JAVA CLASS-PATH
+    javac --release 8 -Xlint:all,-options -Werror -cp "$2" -d . "$CV_ROOT/sdk/java/examples/Lines.java"
     mkdir unpacked
-    run -0 --separate-stderr java -Dcurvine.native.dir=unpacked -cp ".:$1" Lines cv:///data cv:///results/lines
+    run -0 --separate-stderr "$1" -Dcurvine.native.dir=unpacked -cp ".:$2" Lines cv:///data cv:///results/lines
     [ "$output" = $'a.csv 1000\nb.csv 200000' ]
     [ "$(cv fs cat :/results/lines)" = "$output" ]
     rmdir unpacked
 }
 
-@test "the jar reads a bucket, also on the Hadoop of Spark 3.5" {
+@test "the jar reads a bucket, also on Java 8 and the Hadoop of Spark 3.5" {
     cp "$JAR" curvine.jar
-    hadoop=$(class_path_of org.apache.hadoop:hadoop-client-runtime:3.3.4)
-    counts_lines "curvine.jar:$hadoop"
-    run -1 java -Dcurvine.native.dir=missing -cp ".:curvine.jar:$hadoop" Lines cv:///data cv:///results/lines
+    hadoop=$(class_path_of org.apache.hadoop:hadoop-client-runtime:"$OLD_HADOOP")
+    counts_lines old_java "curvine.jar:$hadoop"
+    run -1 old_java -Dcurvine.native.dir=missing -cp ".:curvine.jar:$hadoop" Lines cv:///data cv:///results/lines
     has "name another directory with -Dcurvine.native.dir"
 }
 
@@ -41,31 +41,31 @@ counts_lines() { # CLASS-PATH
     rm -rf "$CV_ROOT/build/java/repository/io/curvine"
     (cd clone && maven -f sdk/java install -DskipTests)
     rm -rf clone
-    counts_lines "$(class_path_of "io.curvine:curvine-hadoop:$VERSION" org.apache.hadoop:hadoop-client-runtime:3.4.1)"
+    counts_lines java "$(class_path_of "io.curvine:curvine-hadoop:$VERSION" org.apache.hadoop:hadoop-client-runtime:"$HADOOP")"
 }
 
 s3a_of() { # HADOOP-VERSION
-    echo ".:$JAR:$(class_path_of org.apache.hadoop:hadoop-{aws,client-runtime}:"$1" org.apache.commons:commons-lang3:3.17.0)"
+    echo ".:$JAR:$(class_path_of org.apache.hadoop:hadoop-{aws,client-runtime}:"$1" org.apache.commons:commons-lang3:3.22.0)"
 }
 
 @test "S3A shows mode fs from above, also on the Hadoop of Spark 3.5, and deletes in bulk there" {
-    local java=(java -Dfs.cv.fallback_after_ms=60000 -Dfs.s3a.{impl=io.curvine.CachedS3AFileSystem,path.style.access=true}
+    local settings=(-Dfs.cv.fallback_after_ms=60000 -Dfs.s3a.{impl=io.curvine.CachedS3AFileSystem,path.style.access=true}
         -Dfs.s3a.{endpoint="$s3_endpoint",endpoint.region="$s3_region",access.key="$s3_access",secret.key="$s3_secret"}
         -Dfs.s3a.aws.credentials.provider=org.apache.hadoop.fs.s3a.SimpleAWSCredentialsProvider)
-    old=$(s3a_of 3.3.4) new=$(s3a_of 3.5.0)
+    old=$(s3a_of "$OLD_HADOOP") new=$(s3a_of "$HADOOP")
     export AWS_EC2_METADATA_DISABLED=true XDG_CACHE_HOME=$PWD
     cv mount --mode fs s3://data/new/out :/out "${s3_params[@]}"
     cv sync pause :/out
     cv fs put pom.xml :/out/unsaved
-    javac -proc:none -cp "$new" -d . "$BATS_TEST_DIRNAME/ModeFs.java"
-    shows_it() {
-        run -0 "${java[@]}" -cp "$1" ModeFs "${@:2}"
+    javac --release 8 -Xlint:-options -proc:none -cp "$new" -d . "$BATS_TEST_DIRNAME/ModeFs.java"
+    shows_it() { # JAVA CLASS-PATH URL...
+        run -0 "$1" "${settings[@]}" -cp "$2" ModeFs "${@:3}"
         has "found s3a://data/new/out/unsaved"
         has "listed s3a://data/new/out"
         has "below /new is attached in mode fs"
     }
-    shows_it "$old"
-    shows_it "$new" s3a://data/{a.csv,new/out/unsaved}
+    shows_it old_java "$old"
+    shows_it java "$new" s3a://data/{a.csv,new/out/unsaved}
     has "failed []"
     run -0 cv fs ls :/out
     lacks unsaved

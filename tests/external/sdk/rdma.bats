@@ -12,7 +12,7 @@ went_both_ways() { (($(count rdma_bytes_in) >= 16 << 20 && $(count rdma_bytes_ou
 
 @test "a JVM reads and writes by RDMA, and keeps its signal handlers" {
     with_rdma tcp
-    hadoop=$(class_path_of org.apache.hadoop:hadoop-client-runtime:3.3.4)
+    hadoop=$(class_path_of org.apache.hadoop:hadoop-client-runtime:"$HADOOP")
     CURVINE_CONFIG=$CLUSTER/curvine.yaml start jvm "${elsewhere[@]}" java -cp "$JAR:$hadoop" "$BATS_TEST_DIRNAME/RdmaCopy.java" large
     until_ok 120 went_both_ways
     touch enough
