@@ -2,9 +2,11 @@
 
 beside=() # a command that runs them in another network
 
+# With hadoop_version, it runs another Hadoop than that of pom.xml.
 hadoop() { # NAME ARGUMENT...
-    local jars=$CV_ROOT/build/hdfs/jars
-    [ "$jars" -nt "$BATS_TEST_DIRNAME/pom.xml" ] || mvn -q -B -f "$BATS_TEST_DIRNAME/pom.xml" dependency:build-classpath -Dmdep.outputFile="$jars"
+    local jars=$CV_ROOT/build/hdfs/jars${hadoop_version:-}
+    [ "$jars" -nt "$BATS_TEST_DIRNAME/pom.xml" ] ||
+        mvn -q -B -f "$BATS_TEST_DIRNAME/pom.xml" ${hadoop_version:+"-Dhadoop=$hadoop_version"} dependency:build-classpath -Dmdep.outputFile="$jars"
     "${beside[@]}" java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC --add-opens java.base/java.lang=ALL-UNNAMED -cp "conf:$(cat "$jars")" "${@:2}" >"$1.log" 2>&1 3>&- &
     echo $! >>"$BATS_FILE_TMPDIR/pids"
 }

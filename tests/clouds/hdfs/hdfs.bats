@@ -8,10 +8,12 @@ load ../../system/s3
 load ../publish
 load hadoop
 
+httpfs() { hadoop httpfs -Dhttpfs.{home,config,log,temp}.dir="$PWD/conf" org.apache.hadoop.fs.http.server.HttpFSServerWebServer; }
+
 setup_file() {
     s3_install
     plain_cluster
-    hadoop httpfs -Dhttpfs.{home,config,log,temp}.dir="$PWD/conf" org.apache.hadoop.fs.http.server.HttpFSServerWebServer
+    hadoop_version=3.4.3 httpfs # that of 3.5.0 cannot rename a file to a name with &
     activate 0
 }
 
