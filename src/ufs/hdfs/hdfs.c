@@ -153,7 +153,7 @@ static void on_listed(struct hdfs_job *j, int r)
     } else if (more && *last && strncmp(last, l->after, NAME_MAX) != 0) {
         snprintf(l->after, sizeof(l->after), "%s", last);
         web_job_progress(&j->web);
-        hdfs_argument(j, "startAfter", "%s", last);
+        hdfs_argument(j, "startafter", "%s", last);
         hdfs_call(j, "LISTSTATUS_BATCH", j->key, on_listed);
     } else {
         if (j->level)

@@ -70,7 +70,7 @@ void hdfs_describe_level(struct hdfs_job *listing);
 
 /* Allocates the job of an operation. `size` is that of the struct that embeds the job. */
 void *hdfs_job_new(struct ufs_op *op, struct text key, size_t size);
-/* Adds "&name=value" to the next call. */
+/* Adds "&name=value" to the next call. The name is in lower case, since Hadoop 3.5 ignores any other. */
 void hdfs_argument(struct hdfs_job *j, const char *name, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Sends one WebHDFS operation for a path below the prefix. `path` must stay valid until then() runs. The reason of a
  * failure is in op->message. */

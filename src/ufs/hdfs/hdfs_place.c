@@ -297,12 +297,39 @@ static void on_key_after(struct hdfs_job *j, int r)
         hdfs_next(j, hdfs_restore(x) < 0 ? x->result : -CV_UFS_FAILED);
 }
 
+/* The HttpFS of Hadoop 3.5.0 quotes these characters in an argument as in HTML. So it renames a file to another name,
+ * and reports success. */
+static const char html_characters[] = "&<>'\"";
+
+static void on_quoted_key(struct hdfs_job *j, int r)
+{
+    struct hdfs_write *x = hdfs_write_of(j);
+    if (r == 0 && ufs_same_file(&j->entry.identity, &x->made.identity)) {
+        web_job_explain(&j->web, "", "this HttpFS changes & < > ' and \" in a new name: attach the NameNodes instead");
+        x->litter = x->other;
+        return hdfs_next(j, -EINVAL);
+    }
+    hdfs_next(j, r == -ENOENT || r == -EACCES || r == -ENOTDIR ? 0 : r);
+}
+
+static void check_quoted_key(struct hdfs_write *x)
+{
+    static const char *const entities[] = {"&amp;", "&lt;", "&gt;", "&apos;", "&quot;"};
+    struct buf quoted cleanup(buf_fini) = {0};
+    for (const char *c = x->job.key; *c; c++) {
+        const char *found = strchr(html_characters, *c);
+        if ((found ? buf_printf(&quoted, "%s", entities[found - html_characters]) : buf_append(&quoted, c, 1)) < 0)
+            log_fatal(-ENOMEM, "write to HDFS");
+    }
+    hdfs_call(&x->job, "GETFILESTATUS", hdfs_path(&x->other, "%.*s", (int)quoted.n, (char *)quoted.p), on_quoted_key);
+}
+
 static void on_moved(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
     if (r == 0 && !json_is_false(json_object_get(j->json, "boolean"))) {
         x->litter = NULL;
-        return hdfs_next(j, 0);
+        return strpbrk(j->key, html_characters) ? check_quoted_key(x) : hdfs_next(j, 0);
     }
     hdfs_keep(x, r);
     hdfs_call(j, "GETFILESTATUS", j->key, on_key_after);

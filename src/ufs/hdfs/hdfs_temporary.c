@@ -135,6 +135,6 @@ static void on_listed(struct hdfs_job *j, int r)
 /* Lists one batch, from the place of the tag's names on. So a large directory costs no more than a small one. */
 void hdfs_temporary_sweep(struct hdfs_write *x)
 {
-    hdfs_argument(&x->job, "startAfter", UFS_TEMPORARY, x->w->tag);
+    hdfs_argument(&x->job, "startafter", UFS_TEMPORARY, x->w->tag);
     hdfs_call(&x->job, "LISTSTATUS_BATCH", hdfs_path(&x->other, "%.*s", directory_length(x), x->job.key), on_listed);
 }

@@ -58,6 +58,18 @@ check_all() {
     check_all
 }
 
+@test "a write fails if HttpFS gives the file another name" {
+    port=$(free_port)
+    cp -r "$BATS_FILE_TMPDIR/conf" .
+    sed -i "s/>$HTTPFS</>$port</" conf/httpfs-site.xml
+    httpfs
+    until_ok 120 curl -sf "http://127.0.0.1:$port/webhdfs/v1/?op=GETFILESTATUS&user.name=$ME"
+    at "127.0.0.1:$port"
+    store put plain small
+    refused "attach the NameNodes" put "a&<>'\"b" small
+    [ "$(keys)" = plain ]
+}
+
 @test "swebhdfs: the same with TLS to the NameNode and the DataNode" {
     at "127.0.0.1:$ONE"
     uri=swebhdfs://localhost:$(sed -n 's/^tls //p' "$BATS_FILE_TMPDIR/cluster.log")/test$BATS_TEST_NUMBER
