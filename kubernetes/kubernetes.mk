@@ -9,7 +9,7 @@ go    := cd kubernetes && CGO_ENABLED=0 GOFLAGS="$$(go env GOFLAGS) -trimpath"
 ##@ Kubernetes
 .PHONY: go-deps cv-kube image kubernetes-check kubernetes-test lint-kubernetes kubernetes kubernetes-nodes
 go-deps:
-	@cd kubernetes && go list -m > /dev/null || { echo "this needs Go 1.26 or later, which most distributions lack" >&2; exit 1; }
+	@cd kubernetes && go list -m > /dev/null || { echo "this needs Go 1.27 or later, which most distributions lack" >&2; exit 1; }
 
 cv-kube: go-deps ## the CSI driver and the helpers of the chart, into build/kubernetes
 	$(Q)$(go) GOARCH=$(IMAGE_ARCH) go build -ldflags '-s -w -X main.version=$(VERSION)' -o $(kube)$(IMAGE_ARCH:%=/%)/cv-kube ./cmd/cv-kube

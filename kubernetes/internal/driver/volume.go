@@ -42,11 +42,12 @@ func (h handle) path() string {
 }
 
 func parseHandle(id string) (handle, bool) {
-	first, last := strings.Index(id, "@"), strings.LastIndex(id, "@")
-	if first == last {
+	kind, rest, _ := strings.Cut(id, "@")
+	parent, name, found := strings.CutLast(rest, "@")
+	if !found {
 		return handle{}, false
 	}
-	h := handle{id[:first], id[first+1 : last], id[last+1:]}
+	h := handle{kind, parent, name}
 	return h, slices.Contains([]string{kindDirectory, kindPurge, kindBucket}, h.kind) && isPath(h.parent) && isName(h.name)
 }
 

@@ -5,7 +5,6 @@ package pod
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"log"
@@ -14,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"uuid"
 
 	"curvine/kubernetes/internal/api"
 	"curvine/kubernetes/internal/cv"
@@ -43,13 +43,6 @@ type Master struct {
 }
 
 func (m *Master) address(pod string) string { return pod + "." + m.Domain + ":8996" }
-
-func newID() string {
-	var b [16]byte
-	rand.Read(b[:])
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
-}
 
 func mark(file string) error {
 	if err := os.WriteFile(file, nil, 0o644); err != nil {
@@ -98,7 +91,7 @@ func (m *Master) readState(ctx context.Context, client *api.Client, id string) (
 	if id != "" {
 		founders = 0
 	}
-	first := state.State{state.ClusterID: cmp.Or(id, newID()), state.Founders: strconv.Itoa(founders)}
+	first := state.State{state.ClusterID: cmp.Or(id, uuid.NewV4().String()), state.Founders: strconv.Itoa(founders)}
 	if err := state.Create(ctx, client, m.State, first); err != nil {
 		return nil, err
 	}

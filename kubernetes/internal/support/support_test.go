@@ -18,7 +18,7 @@ func TestSickPodsComeFirstAndEachLogKeepsItsEnd(t *testing.T) {
 	const pod = `{"metadata": {"name": %q}, "status": {"podIP": "127.0.0.1", "containerStatuses": [{"name": "worker", "ready": %v, "restartCount": %d}]},
 		"spec": {"nodeName": "n", "containers": [{"name": "worker", "livenessProbe": {"httpGet": {"scheme": "HTTP"}},
 			"ports": [{"name": "worker-http", "containerPort": %s}]}]}}`
-	port := daemon.URL[strings.LastIndex(daemon.URL, ":")+1:]
+	_, port, _ := strings.CutLast(daemon.URL, ":")
 	server := apitest.New(t)
 	server.Put("/api/v1/namespaces/ns/pods?labelSelector=s%2Capp.kubernetes.io%2Fcomponent%3Dworker",
 		`{"items": [`+strings.Repeat(fmt.Sprintf(pod, "well", true, 0, port)+",", podsMax)+fmt.Sprintf(pod, "sick", false, 1, port)+"]}")
