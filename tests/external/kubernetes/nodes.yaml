@@ -8,4 +8,5 @@ nodes: {nodeSelector: {pool: replaced}}
 workers:
   minReadySeconds: 2
   rackLabel: topology.kubernetes.io/zone
+  onRootDisk: {reserve_bytes: 1%} # the machine's disk may have less than a fifth free
   tiers: [{tier: SSD, path: /var/lib/curvine-kubernetes, size: 2GiB}]
