@@ -10,6 +10,7 @@ import pathlib
 import random
 import shutil
 import subprocess
+import tempfile
 import threading
 import time
 import traceback
@@ -62,7 +63,7 @@ class Turn:
         with open(self.here / name, "w+b") as file:
             file.truncate(len(data))
             pages = end.enter_context(mmap.mmap(file.fileno(), 0))
-        with open(os.memfd_create("data"), "w+b", 0) as source:
+        with tempfile.TemporaryFile(buffering=0) as source:
             source.write(data)
             os.preadv(source.fileno(), [pages], 0)
         pages.flush()
