@@ -299,8 +299,10 @@ df_is_true() { # WRITABLE
     start_cluster
     stop w1
     sed -i 's/reserve_bytes: .*/reserve_bytes: 40%/' n1/w1.yaml
-    fallocate -l $(($(disk_free) - 260 * MIB)) disk/more
     start_worker 1
+    # RocksDB allocates the log of the worker's index at the first write.
+    dd if=/dev/zero of=mnt/first bs=1M count=1 oflag=direct,sync
+    fallocate -l $(($(disk_free) - 260 * MIB)) disk/more
     until_ok 30 eval 'near capacity "$(cvc fs df --json | jq ".[0].capacity")" $(($(disk_used) + $(disk_free) - 240 * MIB)) $((4 * MIB))'
     df_is_true $(($(disk_used) + $(disk_free) - 180 * MIB))
 }
