@@ -47,7 +47,8 @@ cxxflags := -std=c++2b -I. -Isrc -pthread -MMD -MP -Wall -Wextra -Wno-unused-par
           $(strict)
 # Objects do not name the checkout, so all checkouts share the cache. A packager's CFLAGS decide that for themselves.
 anywhere := $(if $(and $(CCACHE),$(filter file,$(origin CFLAGS))),"-fdebug-prefix-map=$(CURDIR)=.")
-ldflags := -pthread $(if $(SAN),-fsanitize=$(SAN)) -Wl,--as-needed
+# Packages find their debug symbols by the build id, which not every compiler asks for.
+ldflags := -pthread $(if $(SAN),-fsanitize=$(SAN)) -Wl,--as-needed -Wl,--build-id
 
 # Each module is one static archive; its folder's module.mk lists sources and pkg-config packages.
 modules := base io wire attachment manifest lock place rocks conf report auth rpc settings client ufs job raft journal meta master block worker cvfs gateway cli
