@@ -368,13 +368,13 @@ static bool lies_in(uint64_t quota, const struct quota *top)
 
 static uint64_t nearest_quota(const struct meta_inode *rows, uint64_t dir)
 {
-    for (const struct meta_inode *i = rows; dir; i++) {
-        if (i->id != dir)
-            continue;
+    while (dir) {
+        const struct meta_inode *i = rows;
+        while (i->id != dir)
+            i++;
         if (quota_on(g.m, i))
             return i->quota;
         dir = dir == META_ROOT ? 0 : i->parent;
-        i = rows - 1;
     }
     return 0;
 }
