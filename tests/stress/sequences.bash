@@ -21,7 +21,8 @@ attach_for() { # KIND
     scratch) c mount --mode scratch :/s; return ;;
     rw) mode=(--rw) ;;
     esac
-    s3_start data
+    # With O_TMPFILE, versitygw lists a temporary name beside an object for the moment in which it replaces it.
+    VGW_DISABLE_OTMP=true s3_start data
     remote copy --metadata --no-check-dest --s3-no-head --transfers 8 reference b:data
     c mount s3://data :/s "${s3_params[@]}" --param fence=2s --param max_staleness=1h "${mode[@]}"
 }
