@@ -94,7 +94,7 @@ static void on_reopened(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_open_response_decode(m->response.p, m->response.n, &a);
     if (result == 0) {
-        if (f->handle && a.handle != f->handle) /* masters of 0.1.0 may give the same number again */
+        if (f->handle && a.handle != f->handle) /* a restarted master could give the same number again */
             close_old(in, f->handle);
         if (f->handle && in->writer->grant_handle == f->handle)
             in->writer->grant_handle = a.handle;

@@ -221,7 +221,7 @@ static void serve(struct cvfs_request *r)
     }
 }
 
-/* Notes a directory's access time: a listing from the start counts. A master of version 0.1 does not send the
+/* Notes a directory's access time. Only a listing from the start counts, and only if its response has the directory's
  * attributes. */
 static void note_access(struct cvfs_request *r)
 {

@@ -411,10 +411,7 @@ static int fence_rows(struct run *u, const struct meta_inode *i, bool put, uint3
     return r == -ENODATA ? 0 : r;
 }
 
-/*
- * Gives the blocks of an ended session a new epoch, so that its late commits are refused. Workers of version 0.3 get no
- * revocations from the leader, and learn the epoch from readers.
- */
+/* Gives the blocks of an ended session a new epoch, so that its late commits are refused. */
 int inner_fence(struct run *u)
 {
     struct meta_inode i;
