@@ -75,7 +75,7 @@ never_mixes() {
     c fs cat :/replaced/d/log | cmp - old
 }
 
-@test "with append_only=yes it needs no versioning" {
+@test "with append_only=yes a growing append blob stays cached without versioning" {
     cloud azurite
     follows_growth 'b.delete_blob()' --param append_only=yes
 }
@@ -94,7 +94,7 @@ time.sleep(1)' # until then, its creation time does not identify it
     [ "$(fetched)" = $((before + 5)) ]
 }
 
-@test "with neither, a longer blob counts as another one" {
+@test "without versioning and append_only, a longer blob counts as another one" {
     cloud azurite
     cluster_start --capacity 1GiB
     blob 'create(); time.sleep(1); append(5)'

@@ -22,6 +22,6 @@ keeps_its_urls() { # EMULATOR
 @test "gcsfs reads through the cache, and without it" { keeps_its_urls fake-gcs; }
 @test "adlfs reads through the cache, and without it" { keeps_its_urls azurite; }
 
-@test "each of their methods with a path is routed or harmless" {
+@test "each method of the connectors that takes a path is routed or harmless" {
     "$CLOUDS/connectors/bin/python" -B "$CV_ROOT/sdk/python/tests/connector_methods.py" gs az
 }

@@ -14,17 +14,17 @@ teardown() { end_cloud_test; }
     check_publishing
 }
 
-@test "a hierarchical namespace does" {
+@test "a hierarchical namespace judges conditions, links and exclusive renames" {
     cloud hns
     check_publishing
 }
 
-@test "Google does" {
+@test "Google judges conditions, links and exclusive renames" {
     cloud gs
     check_publishing
 }
 
-@test "Alibaba does, and If-Match is refused" {
+@test "Alibaba judges conditions, links and exclusive renames, and If-Match is refused" {
     cloud oss
     store_lacks=if-match check_publishing
 }
@@ -110,5 +110,5 @@ lists_without_heads() { # CLOUD
 }
 
 @test "Azure's listings give the attributes of objects" { lists_without_heads az; }
-@test "the listings of a hierarchical namespace do" { lists_without_heads hns; }
-@test "Google's listings do" { lists_without_heads gs; }
+@test "the listings of a hierarchical namespace give the attributes of objects" { lists_without_heads hns; }
+@test "Google's listings give the attributes of objects" { lists_without_heads gs; }

@@ -84,7 +84,7 @@ free_and_load() { # PATH
     load_clean
 }
 
-@test "the same while the worker, the master and the journal are killed" {
+@test "files are written and read while the worker, the master and the journal are killed" {
     make_tree tree 300 400000
     load_begin 128MiB
     c mount "file://$PWD/tree" :/tree

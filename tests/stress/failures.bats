@@ -34,7 +34,7 @@ attach_store() { # OPTION...
     write_under "master worker paused-worker journal paused-master" mnt/files 12 20000
 }
 
-@test "the same while the leader of three is killed" {
+@test "a few files grow out of their inline content while the leader of three is killed" {
     load_begin 1GiB --masters 3
     write_under "leading-master worker leading-journal" mnt/files 12 20000
 }

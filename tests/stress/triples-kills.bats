@@ -30,7 +30,7 @@ for_kinds() { # SCRIPT KIND...
     done
 }
 
-@test "nothing" {
+@test "nothing happens between the calls" {
     for_kinds true plain scratch fs rw
 }
 

@@ -53,7 +53,7 @@ check_all() {
     check_all
 }
 
-@test "HttpFS: the same" {
+@test "HttpFS: conditions, attributes, resuming, renames, appends, names" {
     at "127.0.0.1:$HTTPFS"
     check_all
 }
@@ -70,7 +70,7 @@ check_all() {
     [ "$(keys)" = plain ]
 }
 
-@test "swebhdfs: the same with TLS to the NameNode and the DataNode" {
+@test "swebhdfs: the operations work with TLS to the NameNode and the DataNode" {
     at "127.0.0.1:$ONE"
     uri=swebhdfs://localhost:$(sed -n 's/^tls //p' "$BATS_FILE_TMPDIR/cluster.log")/test$BATS_TEST_NUMBER
     refused "give ca_file" check

@@ -38,7 +38,7 @@ query_agrees() { # HEADING
     query_agrees "Files of a mount"
 }
 
-@test "so does a MergeTree table on an S3 disk" {
+@test "a MergeTree table on an S3 disk gives the results of a direct run" {
     follow_guide
     directly sql direct "MergeTree tables"
     sql lake "MergeTree tables"

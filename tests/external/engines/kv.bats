@@ -52,7 +52,7 @@ finish() {
     run ! grep failed trace?
 }
 
-@test "that holds while the worker that evicts and the leader are killed" {
+@test "hits stay near those of an exact LRU while the worker that evicts and the leader are killed" {
     begin
     until_ok 120 missed $((2 * LIMIT))
     kill -9 "$(evicting_worker)"

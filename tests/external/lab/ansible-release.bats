@@ -53,7 +53,7 @@ play_watched() { # as play
     [[ $output == *"cv upgrade finish"* ]]
 }
 
-@test "so it has when the upgrade is finished, and then it equals the mount" {
+@test "the bucket has a whole checkpoint while the upgrade is finished, and then equals the mount" {
     released=$(level)
     play_watched upgrade --limit a -e curvine_upgrade_finish=true
     [ "$(level)" -gt "$released" ]

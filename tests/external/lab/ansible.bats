@@ -20,7 +20,7 @@ teardown() { lab_end_test; }
     lab_sh client 'mkdir stored; for i in $(seq 40); do head -c 300000 /dev/urandom > stored/$i; done; cv fs put --sync -r stored :/scratch'
 }
 
-@test "it is closed: the daemons' hosts share the cluster key, and the client has only a key of its own" {
+@test "the cluster is closed: the daemons' hosts share the cluster key, and the client has only a key of its own" {
     [ "$(lab_run client cv cluster status --json | jq -r .access)" = closed ]
     for host in a b c w; do
         [ "$(lab_run $host stat -c '%U:%G %a' /etc/curvine/cluster.key)" = "root:curvine 640" ]

@@ -80,7 +80,7 @@ stop_load() { # MOUNT
     start_load old
 }
 
-@test "they are upgraded together, and stay open" {
+@test "three hosts without keys are upgraded together, and the cluster stays open" {
     local host
     for host in a b c; do
         lab_packages $host

@@ -48,7 +48,7 @@ typed() {
     lab_sh host 'cv --version; cv-fuse --version; test ! -e /usr/bin/cv-master'
 }
 
-@test "the servers come from there too, and serve a mount" {
+@test "the servers install from the repository, and serve a mount" {
     lab_run host apt-get install curvine-journal curvine-master curvine-worker
     lab_type host "$(lab_doc 'One host: three commands' 2)"
     lab_sh host 'mount -t curvine curvine:/ /mnt; cp /usr/bin/cv /mnt; cv fs cat :/cv | cmp - /usr/bin/cv'

@@ -26,7 +26,7 @@ setup() {
 }
 teardown() { lab_end_test; }
 
-@test "rpm installs them, and their units serve a file" {
+@test "rpm installs the packages, and their units serve a file" {
     for version in first next; do lab_put host /root/$version "$RPMS/$version"/curvine-{common,journal,master,worker,client}-0*.rpm; done
     lab_sh host 'rpm -i --nodeps /root/first/*.rpm
         cv cluster init --single
@@ -50,7 +50,7 @@ teardown() { lab_end_test; }
         grep -x "# mine" /etc/curvine/curvine.yaml'
 }
 
-@test "removing them ends the services and the mount, and keeps the data" {
+@test "removing the packages ends the services and the mount, and keeps the data" {
     lab_steps
     lab_sh host 'rpm -e --nodeps $(rpm -qa "curvine-*")
         test ! -e /usr/bin/cv-worker
@@ -69,7 +69,7 @@ teardown() { lab_end_test; }
     rpm -qp --qf '[%{FILENAMES} %{FILEFLAGS:fflags}\n]' "$RPMS"/first/curvine-common-*.rpm | grep -x '/etc/curvine/curvine.yaml cn'
 }
 
-@test "each requires the libraries its programs are linked with, and nothing that is not there" {
+@test "each package requires the libraries its programs are linked with, and nothing that is not there" {
     for program in cv-journal:journal cv-master:master cv-worker:worker cv-gateway:gateway cv:client; do
         mkdir -p "$BATS_TEST_TMPDIR/x"
         (cd "$BATS_TEST_TMPDIR/x" && rpm2cpio "$RPMS"/first/curvine-"${program#*:}"-0*.rpm | cpio -idm --quiet)
@@ -108,7 +108,7 @@ install_erase() {
     grep -x '# mine' "$root/etc/curvine/curvine.yaml.rpmsave"
 }
 
-@test "rpm installs and erases them in a root of its own" {
+@test "rpm installs and erases the packages in a root of its own" {
     export -f install_erase
     in_tree "$(tests/external/lab/tree host bookworm)" install_erase
 }

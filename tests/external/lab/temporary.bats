@@ -33,7 +33,7 @@ serves_from_its_disks() {
     serves_from_its_disks
 }
 
-@test "so it does if the masters boot much later" {
+@test "after a reboot a new worker serves, even if the masters boot much later" {
     for host in client a; do lab_power_off $host; done
     lab_power_on client nowait
     lab_until 60 eval 'is_up client; lab_run client systemctl is-active basic.target'

@@ -98,7 +98,7 @@ degraded() {
     sed "s|^|# |" "$BATS_TEST_TMPDIR/checked" >&3
 }
 
-@test "that check notices one acknowledged operation that is missing, and one that came back" {
+@test "the check of the load notices one acknowledged operation that is missing, and one that came back" {
     local n
     n=$(lab_sh client 'tac acked-2 | awk "\$1 == \"g\" { print \$2; exit }"')
     lab_sh client 'mv /mnt/all/load-2/g$1 /mnt/all/aside' "$n"

@@ -43,7 +43,7 @@ readers_get_the_new_rows() { # OPTION...
     spark=1 readers_get_the_new_rows --mode fs
 }
 
-@test "with --rw, too" {
+@test "in a new attachment with --rw, readers get only the rows of the last run" {
     readers_get_the_new_rows --rw
 }
 

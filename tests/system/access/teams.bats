@@ -7,7 +7,7 @@ load ../advice
 
 team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
 
-@test "it flushes its part of a shared attachment, and its use is shown" {
+@test "a team flushes its part of a shared attachment, and its use is shown" {
     local_cluster
     mkdir store
     head -c 1M /dev/urandom >f
@@ -41,7 +41,7 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     (($(requests team) < 40))
 }
 
-@test "it leaves jobs for others, undoes its pins, and a new key of its name sees none of that" {
+@test "a team leaves jobs for others and undoes its pins, and a new key of its name sees none of its jobs" {
     CV_TEST_BOUNDS=meta_jobs_open=8 local_cluster
     mkdir -p store/{a,b}
     truncate -s 1G store/a/{1..4}
@@ -60,7 +60,7 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     [ "$(team jobs list --json | jq length)" = 0 ]
 }
 
-@test "its slow jobs hold up nobody else's" {
+@test "a team's slow jobs hold up nobody else's" {
     CV_TEST_BOUNDS=worker_jobs=2,worker_copy_tasks=4 local_cluster
     mkdir -p store/{a/in,b}
     truncate -s 1G store/a/in/{1..6}
@@ -76,7 +76,7 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     until_ok 20 running 2
 }
 
-@test "it pins half of what the others have left, however often it tries" {
+@test "a team pins half of what the others have left, however often it tries" {
     local_cluster
     mkdir -p store/{a/deep,b}
     truncate -s 40M store/{a/deep,b}/{1..3}
@@ -95,7 +95,7 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     team pin :/data/a/deep/3
 }
 
-@test "the pins of others do not count as its own, also in the middle of a job" {
+@test "the pins of others do not count as a team's own, also in the middle of a job" {
     local_cluster
     mkdir -p store/{a,b}
     truncate -s 40M store/b/{1,2}
@@ -108,7 +108,7 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     has "pin: 7 files" # half of 205 MiB less 80. If all pins were its own, 2 would fit
 }
 
-@test "its key outlasts a prefix that is deleted and written again" {
+@test "a team's key outlasts a prefix that is deleted and written again" {
     local_cluster
     mkdir -p store/sets/train
     echo old >store/sets/train/f
@@ -171,7 +171,7 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     done
 }
 
-@test "it reads three times the cache, and its neighbour can still cache and write" {
+@test "a team reads three times the cache, and its neighbour can still cache and write" {
     local_cluster
     mkdir -p store/{a,b}
     truncate -s 32M store/a/{1..24}
@@ -186,7 +186,7 @@ team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
     c fs cat :/written1 | cmp - store/b/f
 }
 
-@test "small files wait for the count of its pins, and are all pinned" {
+@test "small files wait for the count of a team's pins, and are all pinned" {
     local_cluster
     mkdir -p store/{a,b}
     truncate -s 50M store/b/{1,2}

@@ -75,7 +75,7 @@ EOF
     has "contains the keys"
 }
 
-@test "under a new id, too, write-back waits for cv sync resume" {
+@test "after a restore under a new id, write-back waits for cv sync resume" {
     up --capacity 256MiB --gateway
     mkdir store
     c mount "file://$PWD/store" :/s --mode fs

@@ -58,7 +58,7 @@ is_readable_before_resume() {
     store_state | diff before -
 }
 
-@test "after a restore under a new id" {
+@test "a saved file is readable after a restore under a new id" {
     save_and_pause --rw
     store_state >before
     restore_without_worker
@@ -72,7 +72,7 @@ is_readable_before_resume() {
     store_state | diff before -
 }
 
-@test "after a restore under the same id" {
+@test "a saved file is readable after a restore under the same id" {
     save_and_pause --mode fs
     store_state >before
     restore_without_worker --keep-id
@@ -86,7 +86,7 @@ is_readable_before_resume() {
     store_state | diff before -
 }
 
-@test "after a restore under the same id, when its worker has made the block cache since the backup" {
+@test "a saved file is readable after a restore under the same id, if its block has become cache since the backup" {
     save_and_pause --mode fs
     store_state >before
     c backup b
@@ -100,7 +100,7 @@ is_readable_before_resume() {
     until_ok 20 eval '[ -z "$(lost)" ]'
 }
 
-@test "after a restore, behind a long queue, and although its mount ran during the backup" {
+@test "a saved file is readable after a restore, behind a long queue, and although its mount ran during the backup" {
     up --capacity 256MiB
     mkdir store
     yes marked | head -c 3M >f
@@ -130,7 +130,7 @@ is_readable_before_resume() {
     cmp f store/saved
 }
 
-@test "after the loss of its worker" {
+@test "a saved file outlives the loss of its worker" {
     save_and_pause --rw
     kill_daemon worker
     remove_old_worker
@@ -140,7 +140,7 @@ is_readable_before_resume() {
     only_unsaved_is_lost
 }
 
-@test "after its worker has reported that the block is gone" {
+@test "a saved file is not lost when its worker reports that the block is gone" {
     save_and_pause --mode fs
     c local down
     grep -rlZ marked "$CLUSTER/worker/files" | xargs -0 rm

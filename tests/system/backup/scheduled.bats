@@ -74,7 +74,7 @@ lose_masters() {
     done
 }
 
-@test "into a bucket, and back" {
+@test "backups go into a bucket, and a restore reads them from there" {
     s3_start safe
     params=("${s3_params[@]}")
     local_cluster

@@ -58,12 +58,12 @@ types() { # COMMAND FIRST_LINE
     types 'bash --norc' 'source ./_cv; COMP_WORDBREAKS=${COMP_WORDBREAKS/:}'
 }
 
-@test "zsh does, from its first Tab on" {
+@test "zsh completes commands, options and paths from its first Tab on" {
     begin zsh
     types 'zsh -f' 'bindkey -e; fpath=($PWD $fpath); autoload compinit; compinit -u -D'
 }
 
-@test "fish does" {
+@test "fish completes commands, options and paths" {
     begin fish
     cases | cut -d'|' -f1 | fish --no-config -c 'source ./_cv
         while read -l line

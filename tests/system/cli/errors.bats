@@ -24,7 +24,7 @@ reports() { # STATUS ERROR WORD...
     reports 1 null config check --json bad.yaml
 }
 
-@test "so does the deadline of a command that hangs" {
+@test "the deadline of a command that hangs adds one line of JSON" {
     mkfifo silent
     reports 1 CV_DEADLINE --timeout 1ms bench compare silent silent
 }

@@ -81,7 +81,7 @@ on_terminal() { # ANSWER COMMAND
     c local status
 }
 
-@test "on a terminal it asks first, and a script gets a hint about --up" {
+@test "on a terminal cv mount asks before it starts a cluster, and a script gets a hint about --up" {
     run -4 cv --timeout 300ms mount "file://$PWD/store" :/store </dev/null
     has "add --up"
     run -4 on_terminal n "cv --timeout 300ms mount file://$PWD/store :/store"

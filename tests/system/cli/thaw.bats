@@ -45,7 +45,7 @@ is_thawed() {
     c fs cat :/set/f | cmp - expected
 }
 
-@test "it does not pause without an only copy, for a caller in a hurry, or where Ctrl-C cannot reach it" {
+@test "cv thaw does not pause without an only copy, for a caller in a hurry, or where Ctrl-C cannot reach it" {
     local command
     run -0 on_terminal "$thaw" </dev/null
     lacks Ctrl-C
@@ -69,7 +69,7 @@ is_thawed() {
     is_thawed
 }
 
-@test "so does a worker that is down" {
+@test "a worker that is down causes a warning, and no failure" {
     kill_daemon worker
     until_ok 30 eval 'c health | grep WORKER_DOWN'
     run -0 on_terminal "$thaw" </dev/null

@@ -78,7 +78,7 @@ finish_upgrade() {
     upgrade_at_once
 }
 
-@test "so is a cluster of 0.4" {
+@test "a cluster of 0.4 is upgraded at once, and its old mount and cv work afterwards" {
     OLD=$("$CV_ROOT/tests/compat/build-release" 44b6f37a 3>&-)
     upgrade_at_once
 }
@@ -88,7 +88,7 @@ finish_upgrade() {
     upgrade_daemon_by_daemon
 }
 
-@test "so is a cluster of the last release" {
+@test "a cluster of the last release is upgraded daemon by daemon, and its old mount and cv work at each step" {
     OLD=$("$CV_ROOT/tests/compat/build-release" 3>&-)
     upgrade_daemon_by_daemon
 }

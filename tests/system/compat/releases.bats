@@ -45,7 +45,7 @@ settings() { c config list --json | jq -r 'map(.key + "=" + .value) | sort | joi
     [ "$(settings)" = worker.fill_parallel=3 ]
 }
 
-@test "so does one that was killed" {
+@test "a killed cluster of 0.2 opens with its files and settings" {
     opens_whole 0.2-killed stopped killed
     [ "$(settings)" = "log.slow_ms=5s worker.fill_parallel=3" ]
 }
@@ -65,37 +65,37 @@ has_rotated() {
     has_rotated
 }
 
-@test "so does a killed one of 0.3" {
+@test "a killed cluster of 0.3 opens, and finishes its rotation of checkpoints" {
     opens_whole 0.3-killed stopped killed
     has_rotated
 }
 
-@test "so does a stopped one of 0.4" {
+@test "a stopped cluster of 0.4 opens, and finishes its rotation of checkpoints" {
     opens_whole 0.4-stopped stopped
     has_rotated
 }
 
-@test "so does a killed one of 0.4" {
+@test "a killed cluster of 0.4 opens, and finishes its rotation of checkpoints" {
     opens_whole 0.4-killed stopped killed
     has_rotated
 }
 
-@test "so does a stopped one of 0.5" {
+@test "a stopped cluster of 0.5 opens, and finishes its rotation of checkpoints" {
     opens_whole 0.5-stopped stopped
     has_rotated
 }
 
-@test "so does a killed one of 0.5" {
+@test "a killed cluster of 0.5 opens, and finishes its rotation of checkpoints" {
     opens_whole 0.5-killed stopped killed
     has_rotated
 }
 
-@test "so does a stopped one of 0.6" {
+@test "a stopped cluster of 0.6 opens, and finishes its rotation of checkpoints" {
     opens_whole 0.6-stopped stopped
     has_rotated
 }
 
-@test "so does a killed one of 0.6" {
+@test "a killed cluster of 0.6 opens, and finishes its rotation of checkpoints" {
     opens_whole 0.6-killed stopped killed
     has_rotated
 }

@@ -42,7 +42,7 @@ drains() { # STATE NUMBER
     c fsck --bucket
 }
 
-@test "before the cutoff" { drains idle 0; }
-@test "during the cutoff" { drains cutting 1; }
-@test "while it sends" { drains sending 2; }
-@test "while it ends" { drains ending 3; }
+@test "a cluster that 0.4 left before the cutoff of a round drains" { drains idle 0; }
+@test "a cluster that 0.4 left during the cutoff of a round drains" { drains cutting 1; }
+@test "a cluster that 0.4 left while a round was sending drains" { drains sending 2; }
+@test "a cluster that 0.4 left while a round was ending drains" { drains ending 3; }

@@ -127,7 +127,7 @@ only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
     only_named_xattrs_change xattr-changes
 }
 
-@test "also in format 2" {
+@test "the names of changed extended attributes in format 2: only these change in the store" {
     only_named_xattrs_change xattr-changes-2
 }
 

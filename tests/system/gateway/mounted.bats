@@ -46,10 +46,10 @@ check() { # CASE OPTION...
     check copied_xattrs --mode fs
 }
 
-@test "nor with --rw" {
+@test "with --rw, a copy brings back no removed extended attribute, and no old value" {
     check copied_xattrs --rw
 }
 
-@test "nor does a rename by way of a staging key" {
+@test "a rename by way of a staging key brings back no removed extended attribute, and no old value" {
     check swapped_xattrs --mode fs
 }

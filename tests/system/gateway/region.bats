@@ -74,7 +74,7 @@ rights_cross() {
 }
 
 # bats test_tags=long
-@test "they cross to a bucket of the first cluster" {
+@test "modes, owners and symlinks cross to a bucket of the first cluster" {
     s3_xattrs=1 s3_start data
     attach --rw
     two_regions --rw
@@ -82,7 +82,7 @@ rights_cross() {
 }
 
 # bats test_tags=long
-@test "they cross in mode fs, which works on while the link is down" {
+@test "modes, owners and symlinks cross in mode fs, which works on while the link is down" {
     scratch
     two_regions --mode fs --param fence=1s
     rights_cross
@@ -156,7 +156,7 @@ renewed_tree_keeps_rights() {
 }
 
 # bats test_tags=long
-@test "so they do between two clusters that share a bucket" {
+@test "the modes of directories cross in a renewal between two clusters that share a bucket" {
     s3_xattrs=1 s3_start data
     attach --mode fs
     mount_data

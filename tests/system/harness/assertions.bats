@@ -11,7 +11,7 @@ check() {
 
 TEST='@test "t"'
 
-@test "it finds assertions that cannot fail, and names the line" {
+@test "check-assertions finds assertions that cannot fail, and names the line" {
     for line in '! grep a b' '[ -e a ] && [ -e b ]' 'true && has x' 'if true; then ! false; fi' '[ -e a ] | cat' 'echo "$(h''as x)"'; do
         run -1 check "$TEST" true "$line" true
         has "case.bats:3: "
@@ -25,7 +25,7 @@ TEST='@test "t"'
     [ "$output" = "case.bats:3: set -e is off in ready: add '|| return 1'" ]
 }
 
-@test "it lets pass what can fail, and the result of a function" {
+@test "check-assertions accepts what can fail, and the result of a function" {
     run -0 check "$TEST" 'run ! grep a b' '[ -e a ] && [ -e b ] || skip' '! false || return 1' 'echo "a; ! b" # ; ! c' \
         'if [ -e a ] && [ -e b ]; then true; fi' '[[ -e a && -e b ]]' 'true'
     run -0 check 'gone()' true '! kill -0 1'

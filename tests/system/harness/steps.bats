@@ -23,7 +23,7 @@ END
     has "nice 19"
 }
 
-@test "a signal to the run ends it, too" {
+@test "a signal to the run also ends a step with &" {
     steps good
     start steps env -u CV_FLAKY -u MAKEFLAGS tests/support/run-steps test 'endless&'
     until_ok 20 test -s pid
@@ -31,7 +31,7 @@ END
     until_ok 20 gone "$(<pid)"
 }
 
-@test "its failure fails the run, whether or not a step waits for it" {
+@test "the failure of a step with & fails the run, whether or not another step waits for it" {
     run -1 steps 'bad&' good
     run -1 steps 'bad&' bad good
     [ "$(grep -c '^false$' <<<"$output")" = 1 ]

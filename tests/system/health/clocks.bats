@@ -46,7 +46,7 @@ expire_witness() { # PATH TTL
 }
 
 # bats test_tags=long
-@test "nor does a single host that starts twice with a clock ahead, or once after it was behind" {
+@test "a single host expires no file if it starts twice with a clock ahead, or once after it was behind" {
     begin
     c mount --mode scratch --ttl 1d :/day
     c trash keep :/day 1d
@@ -99,7 +99,7 @@ is_dated_back() { # PATH
 }
 
 # bats test_tags=long
-@test "so does the first such file, if the leader dies right after it" {
+@test "the first scratch file that a clock has dated days back survives, if the leader dies right after it" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     begin
     c mount --mode scratch --ttl 1d :/day

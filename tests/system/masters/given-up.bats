@@ -91,7 +91,7 @@ reads_equal() {
     [ "$(grep -c "all blocks here were asked about in incarnation 2" worker.log)" = 1 ]
 }
 
-@test "and one that runs on does, too, before anybody can write there" {
+@test "a worker that keeps running reports a grant that was given up, before anybody can write there" {
     local worker
     lose_a_grant
     worker=$(pid_of worker)

@@ -55,14 +55,14 @@ large_file() {
     changes_show
 }
 
-@test "so it is with --rw" {
+@test "with --rw an epoch needs no master, and each change shows at once" {
     long_leases
     two_hosts --rw
     steadily costs 8 requests epoch
     changes_show
 }
 
-@test "so it is after a read-only attachment has become writable under an open file" {
+@test "a change shows in an open file after its read-only attachment has become writable" {
     two_hosts
     exec 7<"$here/f0000399"
     cat <&7 >/dev/null
@@ -92,7 +92,7 @@ large_file() {
     read_after_removal large
 }
 
-@test "so it does if its reader misses the recall" {
+@test "a file that was opened without the master outlives its object, even if its reader misses the recall" {
     large_file
     two_hosts --mode fs
     c trash keep :/set 0

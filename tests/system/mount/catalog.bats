@@ -44,7 +44,7 @@ closes_and_pages() { requests_of master close catalog_page; }
     costs 0 closes_and_pages costs 50 requests read_share
 }
 
-@test "so does a gateway that serves such a share" {
+@test "a gateway that serves a share of a data set needs one request for a file, no handle and no page" {
     long_leases
     up --gateway >exports
     # shellcheck disable=SC1091
@@ -156,7 +156,7 @@ closes_and_pages() { requests_of master close catalog_page; }
     until_ok 20 eval 'c top --once --json events | grep -q worker.state_bytes'
 }
 
-@test "so does a leader with more directories than it remembers listings" {
+@test "a leader with more directories than it remembers listings still serves them, and cv top names the option" {
     CV_TEST_BOUNDS=meta_fresh=1 up
     data_set 200 200
     epoch :/set
@@ -183,7 +183,7 @@ closes_and_pages() { requests_of master close catalog_page; }
     [ $(($(requests_of worker block_read) - before)) = 100 ]
 }
 
-@test "a new leader learns of such a file, and what it changes shows" {
+@test "a new leader learns of a file that was opened from the catalog, and what it changes shows" {
     data_set 100 2
     host a
     warm
@@ -201,7 +201,7 @@ closes_and_pages() { requests_of master close catalog_page; }
     exec 7<&-
 }
 
-@test "so does one that removes the file before its reader has reported it" {
+@test "an open file stays readable if a new leader removes it before its reader has reported it" {
     data_set 100 2
     host a
     warm

@@ -36,7 +36,7 @@ asked() { requests_of master "$1"; }
     steps "$SEED" 300
 }
 
-@test "the same with the least bounds in the second mount" {
+@test "a change shows at once on a second mount that has the least bounds" {
     CV_TEST_BOUNDS=client_view_inodes=3,client_view_names=4 second_up
     steps 2 150
 }

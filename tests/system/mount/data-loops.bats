@@ -61,7 +61,7 @@ stream_across() { # SIGNAL
     stream_across STOP
 }
 
-@test "so they do when it is killed" {
+@test "a stream and a reader go on with the other replica when a worker is killed" {
     stream_across KILL
 }
 

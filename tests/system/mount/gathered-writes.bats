@@ -82,7 +82,7 @@ fill_cache() { # load|pin
     [ "$(in_folder bundles)" = 1 ]
 }
 
-@test "one that is full of pinned data does not" {
+@test "a cache that is full of pinned data gathers no small files into a bundle" {
     fill_cache pin
     [ "$(in_folder bundles)" = 0 ]
 }

@@ -83,13 +83,13 @@ runs_programs() { # LINES of the log that say that the mount cannot probe, [PROG
 }
 
 # The kernel names no thread outside the PID namespace of the mount.
-@test "the same in a sidecar, which does not see the programs" {
+@test "a mount that was given as /dev/fd/N in a sidecar, which does not see the programs" {
     begin
     start_a unshare --pid --fork --kill-child "$CV_ROOT/tests/support/tools/as-container" fuse "$A" cv-fuse -c "$CLUSTER/curvine.yaml" :/ /dev/fd/3 -f
     runs_programs 1
 }
 
-@test "the same on a kernel before Linux 5.16, for programs that stat their files" {
+@test "a mount that was given as /dev/fd/N before Linux 5.16, for programs that stat their files" {
     begin
     give_descriptor setarch --uname-2.6
     runs_programs 1 git editors tail numpy sqlite script poll

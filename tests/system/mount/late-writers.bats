@@ -71,11 +71,11 @@ END
 }
 
 @test "a late writer destroys nothing that another host has synced" { returns_late never; }
-@test "nor if a new leader never knew it" { returns_late before; }
-@test "nor if a new leader does not know that it has lost its write lease" { returns_late after; }
-@test "nor if its session has ended" { returns_late evicted; }
-@test "nor if the leader of a new term never knew it" { returns_late before journal; }
-@test "nor if that leader notifies it that its session has ended" { returns_late evicted-after journal; }
+@test "a late writer destroys nothing if a new leader never knew it" { returns_late before; }
+@test "a late writer destroys nothing if a new leader does not know that it has lost its write lease" { returns_late after; }
+@test "a late writer destroys nothing if its session has ended" { returns_late evicted; }
+@test "a late writer destroys nothing if the leader of a new term never knew it" { returns_late before journal; }
+@test "a late writer destroys nothing if the leader of a new term notifies it that its session has ended" { returns_late evicted-after journal; }
 
 @test "a write that waited for the layout while the leader changed requests the write lease" {
     up --capacity 1GiB
@@ -230,4 +230,4 @@ END
 }
 
 @test "a sole host keeps its uncommitted writes when the master restarts" { outlives; }
-@test "and when a new term begins" { outlives journal; }
+@test "a sole host keeps its uncommitted writes when a new term begins" { outlives journal; }

@@ -130,7 +130,7 @@ for lock in flock, ofd:
 END
 }
 
-@test "that holds if the holder's mount learns of the close only after the next request" {
+@test "a closed file is unlocked even if the holder's mount learns of the close only after the next request" {
     printf '5.16\n%s\n' "$(uname -r)" | sort -CV || skip "this kernel sends FLUSH for every close"
     local fd
     up

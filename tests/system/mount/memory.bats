@@ -29,7 +29,7 @@ crowd() { # FILES BUDGET-IN-MIB
 }
 
 # bats test_tags=long
-@test "so they do within the least budget, also while the daemon is replaced" {
+@test "many writers and readers stay within the least budget, also while the daemon is replaced" {
     up
     host a -s fuse.memory_bytes=32MiB
     crowd 100 32

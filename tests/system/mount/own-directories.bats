@@ -93,7 +93,7 @@ worker_lacks() { ! grep -rq "$1" "$CLUSTER/worker/files"; }
     [ "$status" = 124 ]
 }
 
-@test "so it does in an attachment with the ack mode quorum" {
+@test "every change waits in an attachment with the ack mode quorum" {
     hosts_up
     c mount --mode scratch --ack-mode quorum :/strict
     claim strict/d
@@ -121,7 +121,7 @@ lose_with_master() { # COMMAND...
     lose_with_master stop a KILL
 }
 
-@test "nor does a killed daemon" {
+@test "a killed daemon loses nothing that it has acknowledged, even when the master dies too" {
     hosts_up
     lose_with_master kill -9 "$(daemon_of "${started[a]}")"
     grep 'the cluster has them now' a.log

@@ -82,7 +82,7 @@ PY
 }
 
 # bats test_tags=long
-@test "once it is closed, it moves to another tier and expires" {
+@test "a file that was passed through moves to another tier and expires once it is closed" {
     tiers_up
     bucket
     cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"

@@ -45,7 +45,7 @@ unpack_again() { # DIR
     c fsck
 }
 
-@test "so they do with replicas, the trash and write-back" {
+@test "unpacked files cost one log entry each with replicas, the trash and write-back" {
     hosts_up 3s --workers 2
     without_history
     make_tree

@@ -76,7 +76,7 @@ is_replaced_file() {
     grep -x "inode $(stat -c %i "$B/d/old")" writer.log
 }
 
-@test "so does its next daemon, and the last one of a mount that was killed" {
+@test "a mount's next daemon replays what a master has lost, and so does the last daemon of a killed mount" {
     hosts_up 3s
     replace_without_journal
     crash a

@@ -10,7 +10,7 @@ load ../restart
     storm 50 200 4
 }
 
-@test "the same with the least bounds" {
+@test "restarts and kills with the least bounds: no hang, no wrong byte, no doubled change" {
     up
     CV_TEST_BOUNDS=client_changes=2,client_reassert_files=1,client_reasserts=1,own_changes=2,own_message_changes=1,meta_own_ids=3 storm 5 40 0
 }

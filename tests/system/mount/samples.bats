@@ -69,7 +69,7 @@ warm_direct() { until_ok 60 costs 0 needed_loop read_all; }
     [ "$(direct if="$set/p000/d000000/f0000000")" = new ]
 }
 
-@test "such a file takes locks, seeks and a mapping, and gets its content again after its promotion" {
+@test "an open sample takes locks, seeks and a mapping, and gets its content again after its promotion" {
     data_set 100 2
     counted_host a
     host b
@@ -94,7 +94,7 @@ assert mmap.mmap(os.open(here, os.O_RDONLY), 0, prot=mmap.PROT_READ)[:] == conte
 END
 }
 
-@test "a reader of such a file sees what another host or its own has just written" {
+@test "a reader of a sample sees what another host or its own has just written" {
     data_set 400 1 1h --mode fs
     counted_host a
     host b

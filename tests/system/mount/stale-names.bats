@@ -178,7 +178,7 @@ replace.result()
 EOF
 }
 
-@test "nor does it if the notice of that replacement has died with the daemon" {
+@test "a rename does not move the entry of a replaced file if the notice of the replacement has died with the daemon" {
     in_mount <<'EOF'
 kept = open("locked/0")
 write("locked/1", text="second")

@@ -280,12 +280,12 @@ cover() {
     race shrink 8
 }
 
-@test "the same on an old kernel" {
+@test "on an old kernel, reads and mappings end exactly at the new size" {
     two_hosts old
     race shrink 8
 }
 
-@test "the same on a read-only mount, on an old kernel" {
+@test "on a read-only mount on an old kernel, reads and mappings end exactly at the new size" {
     two_hosts old -s fuse.read_only=true
     run -1 touch "$A/f"
     has "Read-only file system"
@@ -297,7 +297,7 @@ cover() {
     race cut 20
 }
 
-@test "they also do on an old kernel" {
+@test "on an old kernel, two hosts that truncate, append and read at once come to an end, and agree" {
     two_hosts old
     race cut 20
 }
@@ -368,7 +368,7 @@ reads_beside_a_writer() { # COMMAND that runs while the file is open
 }
 
 @test "a covered mount finds the new end while the file is open for writing" { reads_beside_a_writer true; }
-@test "so does one whose daemon has inherited the file" { reads_beside_a_writer restart a; }
+@test "a covered mount finds the new end if its daemon has inherited the open file" { reads_beside_a_writer restart a; }
 
 # The call would end just before the response to the READ. That has two pages, so its caller need not wake up to lower the size.
 waits_if_overtaken() { # PYTHON
@@ -389,15 +389,15 @@ waits_if_overtaken() { # PYTHON
     waits_if_overtaken "os.pwrite(os.open('f', os.O_RDWR, dir_fd=8), open('content', 'rb').read(4096), 0)"
 }
 
-@test "or for an unlink" {
+@test "a covered mount waits for an unlink that could overtake the read of the new end" {
     waits_if_overtaken "open('unlinks', 'w'); os.unlink('f', dir_fd=8)"
 }
 
-@test "or a rename that replaces the file" {
+@test "a covered mount waits for a rename over the file that could overtake the read of the new end" {
     waits_if_overtaken "open('unlinks', 'w'); os.rename('new', 'f', src_dir_fd=8, dst_dir_fd=8)"
 }
 
-@test "or an asynchronous direct read" {
+@test "a covered mount waits for an asynchronous direct read that could overtake the read of the new end" {
     gcc -shared -fPIC -o aio.so -x c - <<'END'
 #include <linux/aio_abi.h>
 #include <sys/syscall.h>
@@ -437,7 +437,7 @@ END
 }
 
 @test "a covered mount lets a slow reader lower the size before another host's chmod" { waits_for_reader "os.chmod(9, 0o600)"; }
-@test "and before this host's write" { waits_for_reader "os.pwrite(5, b'1', 0)"; }
+@test "a covered mount lets a slow reader lower the size before this host's write" { waits_for_reader "os.pwrite(5, b'1', 0)"; }
 
 @test "a write that overtakes the read of the new end uncovers no zeros, while the probe is late" {
     two_odd_hosts this
@@ -465,13 +465,13 @@ waits_for_truncation() { # COMMAND that runs while the file is open
 
 @test "a read waits for the caller of a truncation" { waits_for_truncation true; }
 
-@test "so it does on a covered mount" {
+@test "on a covered mount, a read waits for the caller of a truncation" {
     needs_root "to cover a mount"
     waits_for_truncation cover
 }
 
 # The kernel names no thread outside the PID namespace of the mount.
-@test "and on one that does not see that caller" {
+@test "on a covered mount, a read waits for the caller of a truncation that the mount does not see" {
     needs_root "to cover a mount"
     through=(unshare --pid --fork --kill-child)
     waits_for_truncation cover
@@ -530,8 +530,8 @@ opens_after_truncation() { # FLAG of the descriptor that a holds, SECONDS until 
 }
 
 @test "a program that opens the file as another host truncates it gets no zeros" { opens_after_truncation O_PATH 0; }
-@test "nor does one that opens it later, if only a writer had it open" { opens_after_truncation O_WRONLY 1.1; }
-@test "nor does one that stalls between the attributes and the open" { opens_after_truncation O_PATH 1.1; }
+@test "a program that opens the file after a truncation gets no zeros, if only a writer had it open" { opens_after_truncation O_WRONLY 1.1; }
+@test "a program that stalls between the attributes and the open gets no zeros" { opens_after_truncation O_PATH 1.1; }
 
 opens_beside_late_call() { # PYTHON
     two_odd_hosts this
@@ -545,11 +545,11 @@ opens_beside_late_call() { # PYTHON
     reads_right $((131072 + 200))
 }
 
-@test "nor does one that opens it while a late chmod can bring the old size back" {
+@test "an open gets no zeros while a late chmod can bring the old size back" {
     opens_beside_late_call "os.chmod('$CLUSTER/a/f', 0o604)"
 }
 
-@test "or a late link" { opens_beside_late_call "os.link('$CLUSTER/a/f', '$CLUSTER/a/d/g')"; }
+@test "an open gets no zeros while a late link can bring the old size back" { opens_beside_late_call "os.link('$CLUSTER/a/f', '$CLUSTER/a/d/g')"; }
 
 reads_beside_locked_root() { # ARGUMENTS of gets_no_zeros
     begin_slow_call setxattr "$A"
@@ -560,9 +560,9 @@ reads_beside_locked_root() { # ARGUMENTS of gets_no_zeros
     wait "$reader"
 }
 
-@test "nor does one whose probe waits for the mount's top directory" { opens_after_truncation O_PATH 0 reads_beside_locked_root; }
+@test "a program whose probe waits for the mount's top directory gets no zeros" { opens_after_truncation O_PATH 0 reads_beside_locked_root; }
 
-@test "such a wait causes no error if the file has only grown" {
+@test "a probe that waits for the top directory causes no error if the file has only grown" {
     two_odd_hosts this
     head -c 10 /dev/urandom >"$B/f"
     stat "$A/f"
@@ -572,7 +572,7 @@ reads_beside_locked_root() { # ARGUMENTS of gets_no_zeros
 }
 
 # The rename waits for the stopped master. The read needs no master, since the first page has told where the file is.
-@test "nor does a wait for a rename into the top directory" {
+@test "a wait for a rename into the top directory causes no error if the file has only grown" {
     long_leases
     two_hosts this
     mkdir -p "$B/below/moved"
@@ -612,7 +612,7 @@ truncate_unheard() {
     end_late_call
 }
 
-@test "nor does it on a covered mount" {
+@test "on a covered mount, a program that opens a file with outdated attributes gets no zeros, and no error" {
     needs_root "to cover a mount"
     truncate_unheard
     cover
@@ -713,7 +713,7 @@ reads_after_restart() { # COMMAND that shortens the file and restarts the daemon
 }
 
 @test "a covered mount finds the new end after a restart" { reads_after_restart shorten_then_crash; }
-@test "it also notices a truncation between two daemons" { reads_after_restart shorten_without_daemon; }
+@test "a covered mount notices a truncation between two daemons" { reads_after_restart shorten_without_daemon; }
 
 @test "a covered mount gives no error for a file that this host writes across restarts" {
     needs_root "to cover a mount"
@@ -747,7 +747,7 @@ two_hosts_and_descriptor() {
     UNPROBED=1 race shrink 2
 }
 
-@test "there, too, two hosts that truncate, append and read at once agree" {
+@test "on a mount that was given as a descriptor, two hosts that truncate, append and read at once agree" {
     needs_new_kernel
     two_hosts_and_descriptor
     race cut 5
@@ -800,7 +800,7 @@ END
     reads_right 140003
 }
 
-@test "so does a lazily unmounted one, and it ends with its last descriptor" {
+@test "on an old kernel, a lazily unmounted mount gives ESTALE and no zeros, and ends with its last descriptor" {
     two_hosts old
     hold_file
     fusermount3 -uz "$A"

@@ -120,7 +120,7 @@ with_full_table() { # BOUNDS
     with_full_table meta_lease_bytes=1024
 }
 
-@test "the name leases are used up, too" {
+@test "the lease table is full, and the name leases are used up" {
     with_full_table meta_lease_bytes=1024,meta_name_lease_bytes=1024
 }
 

@@ -207,7 +207,7 @@ is_dead() { # gone, or a zombie that its parent has yet to hear of
     ! grep -q '^State:.[^Z]' "/proc/$1/status" 2>/dev/null
 }
 
-@test "by force it ends all the same, also after a refusal, and the other namespace gets errors instead of waiting" {
+@test "cv umount --force ends a mount that another namespace has, also after a refusal, and that namespace gets errors" {
     seen_elsewhere
     run -0 cv --timeout $((20 * ${CV_PATIENCE:-1}))s umount --force mnt
     is_dead "$pid"

@@ -226,7 +226,7 @@ renewal() { # [OPTION...]
 }
 
 # bats test_tags=long
-@test "so is that of a writable attachment" {
+@test "a listing of a writable attachment that is in use is renewed while nobody waits" {
     renewal --rw
 }
 

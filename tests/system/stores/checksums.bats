@@ -35,19 +35,19 @@ parts() { # END: of the server's line
     [ "$(parts "$CRC") $(parts "200 content-md5")" = "1 $PARTS" ]
 }
 
-@test "one that takes a trailer for content keeps none" {
+@test "a store that takes a trailer for content keeps no trailer" {
     mock_start s3
     upload
     [ "$(parts 200)" = $((PARTS + 1)) ]
 }
 
-@test "one whose other servers do that gets an MD5" {
+@test "a store gets an MD5 if only some of its servers understand a trailer" {
     mock_start s3 --crc fickle
     upload
     [ "$(parts "200 content-md5")" = $PARTS ]
 }
 
-@test "and one that refuses a right CRC" {
+@test "a store that refuses a right CRC gets an MD5" {
     mock_start s3 --crc unannounced
     upload
     [ "$(parts "200 content-md5")" = $PARTS ]

@@ -232,7 +232,7 @@ slow_worker() {
 }
 
 # bats test_tags=long
-@test "workers without space find it too" {
+@test "workers without space find a pinned frozen file after the cluster has grown" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     cluster_start --capacity 64MiB
     mkdir -p store/d m

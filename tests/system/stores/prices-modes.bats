@@ -71,12 +71,12 @@ size_does_not_matter() { # WAY [OPTIONS]
     size_does_not_matter cv
 }
 
-@test "nor does it through the gateway" {
+@test "through the gateway, the size of a file's directory does not matter" {
     wide_set
     size_does_not_matter gateway
 }
 
-@test "nor through a mount with unique_names=yes" {
+@test "through a mount with unique_names=yes, the size of a file's directory does not matter" {
     wide_set
     mount_root
     size_does_not_matter mount "--param unique_names=yes"

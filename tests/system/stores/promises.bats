@@ -62,7 +62,7 @@ put_after_page() { # OPTION...
     [ "$(c fs cat :/s/set/d015/{new,f0000})" = $'theirs\nreplaced' ]
 }
 
-@test "in mode fs, an object that such keys lack is not overwritten" {
+@test "in mode fs, an object that is missing from the keys that were fetched ahead is not overwritten" {
     put_after_page --mode fs
     echo ours >new
     c fs stat :/s/set/d015/new || c fs put new :/s/set/d015/ # a slow machine lists again

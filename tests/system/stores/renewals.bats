@@ -46,12 +46,12 @@ costs_twice_its_pages() {
 }
 
 # bats test_tags=long
-@test "so do those of many directories in one" {
+@test "shuffled readers of many directories in one share a flat listing" {
     printf '%s\n' set/d{1000..2999}/f{0..9} >keys
     costs_twice_its_pages
 }
 
-@test "so do those of a writable attachment, and no file costs a second HEAD" {
+@test "shuffled readers of a writable attachment share a flat listing, and no file costs a second HEAD" {
     printf '%s\t{"meta": {"mode": "33152"}}\n' set/d{100..299}/f{1..6} >keys
     listed --rw
     expire 6

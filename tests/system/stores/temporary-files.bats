@@ -48,13 +48,13 @@ cancel_copy() { # FAULT
     until_ok 20 names_are
 }
 
-@test "HDFS: also if the DataNode creates the file after the first DELETE" {
+@test "HDFS: a cancelled copy deletes a temporary file that the DataNode creates after the first DELETE" {
     cancel_copy late
     until_ok 20 faults created 1
     until_ok 20 names_are
 }
 
-@test "HDFS: so does a worker that is stopped" {
+@test "HDFS: a worker that is stopped deletes the temporary file of its copy" {
     start_copy stall
     worker=$(pid_of worker)
     kill "$worker"
@@ -97,7 +97,7 @@ kill_upload() {
     cmp tree/d/f small
 }
 
-@test "HDFS: also if the file was removed before the next attempt" {
+@test "HDFS: write-back deletes the temporary file of a killed worker if the file was removed before the next attempt" {
     kill_upload
     c fs rm :/h/d/f
     cluster_start

@@ -48,13 +48,13 @@ start_attaching() {
     until_ok 20 bucket_is_empty
 }
 
-@test "so does a leader that is stopped" {
+@test "a leader that is stopped deletes its test object" {
     start_attaching
     kill "$(pid_of master)"
     until_ok 20 bucket_is_empty
 }
 
-@test "so does a worker that has no more time for cv doctor" {
+@test "a worker that has no more time for cv doctor deletes its test object" {
     proxy --rules rules
     cluster_start --capacity 1GiB
     c mount "$uri" :/s --rw "${params[@]}"

@@ -161,7 +161,7 @@ ends_without_damage() {
     ends_without_damage
 }
 
-@test "nor does one that is truncated and written again on another worker" {
+@test "a file that is truncated during its repair and written again on another worker does not count as damaged" {
     overtake_repair c fs truncate --size 0 :/s/f
     c node resume "$(id_of 3)"
     for n in 1 2; do c node drain "$(id_of $n)"; done

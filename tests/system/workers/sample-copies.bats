@@ -30,7 +30,7 @@ asked() { metric "$1" "op_seconds_count{op=\"$2\"}"; }
     (($(metric 1 host_copy_bytes) < 100 * 16384))
 }
 
-@test "one that fits is copied within a few epochs" {
+@test "a data set that fits the share for copies is copied within a few epochs" {
     found 2
     samples 1200
     cvc load -r :/set

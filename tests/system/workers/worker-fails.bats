@@ -44,7 +44,7 @@ arrived() { # PATH
     c fs cat :/grows | cmp - <(echo small && cat in/120000)
 }
 
-@test "nor does one that hangs" {
+@test "a worker that hangs holds up no new file" {
     two_workers_up
     frozen=$USED_PID && kill -STOP "$frozen"
     dd if=in/3000000 of="$A/own/late" bs=1M conv=fsync

@@ -237,7 +237,7 @@ END
     fills_in_any_order fallocate
 }
 
-@test "nor is a hole" {
+@test "a hole is not uploaded before it is written" {
     far_start
     open_file --rw
     fills_in_any_order ftruncate

@@ -195,7 +195,7 @@ failed_file_makes_way() { # OPTION...
     failed_file_makes_way --mode fs
 }
 
-@test "nor does it with --rw" {
+@test "with --rw, a file that got ENOSPC does not keep the cache full" {
     failed_file_makes_way --rw
 }
 

@@ -62,11 +62,11 @@ END
     [ "$(cd "$s3_data/data" && find pre/cc -type f | wc -c)" = 1025 ]
 }
 
-@test "in mode fs" {
+@test "in mode fs, a name that the store cannot hold is refused" {
     refuses_keys --mode fs
 }
 
-@test "with --rw" {
+@test "with --rw, a name that the store cannot hold is refused" {
     refuses_keys --rw
 }
 

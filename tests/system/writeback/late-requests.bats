@@ -35,7 +35,7 @@ renamed_and_back() {
     renamed_and_back
 }
 
-@test "with --rw, neither does a DELETE that libcurl has repeated by itself" {
+@test "with --rw, a DELETE that libcurl has repeated by itself does not destroy the file that returns to its key" {
     attach_late --rw DELETE --reset
     renamed_and_back
 }
@@ -48,7 +48,7 @@ renamed_and_back() {
     keys_are ""
 }
 
-@test "nor does it when another file has taken the key meanwhile" {
+@test "a late PUT does not bring a removed file back when another file has taken the key meanwhile" {
     attach_late --rw PUT --status 502
     cp good m/model
     echo next >m/next

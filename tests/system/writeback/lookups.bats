@@ -31,7 +31,7 @@ one_name_is_cheap() { # OPTION...
     one_name_is_cheap --mode fs
 }
 
-@test "with --rw, too" {
+@test "with --rw, a file is read and written without listing the directories above it" {
     one_name_is_cheap --rw
 }
 

@@ -101,7 +101,7 @@ replace_a_directory_after_many_removals() {
     store_is out:f
 }
 
-@test "so it does in a bucket that cannot have both" {
+@test "a file takes a directory's name after many removals, in a bucket that cannot have both" {
     s3_start data
     attach --mode fs --param fence=1s
     replace_a_directory_after_many_removals
@@ -124,7 +124,7 @@ replace_a_directory_after_many_removals() {
     until_ok 20 store_is ""
 }
 
-@test "neither does a file that was moved out of it and is still being written" {
+@test "a file that was moved out and is still being written does not keep its old directory in the store" {
     mkdir -p store/d
     seq 50000 >store/d/f
     attach_directory --mode fs
@@ -143,7 +143,7 @@ has_object() { # KEY CONTENT
     [ "$(s3_get data "$1")" = "$2" ]
 }
 
-@test "nor does it keep a file from taking the directory's name in a bucket" {
+@test "a removed file that is still open does not keep a file from taking its directory's name in a bucket" {
     s3_start data
     s3_put data d/ /dev/null
     for key in d/f unmarked/f; do seq 50000 | s3_put data $key -; done

@@ -48,7 +48,7 @@ signal.pause()'
     flushes_only_its_open_files --mode fs
 }
 
-@test "nor with --rw" {
+@test "with --rw, a flush of one directory sends the open files of no other" {
     flushes_only_its_open_files --rw
 }
 
@@ -248,7 +248,7 @@ flush_knows_removed_rows() { # OPTION...
     flush_knows_removed_rows --mode fs
 }
 
-@test "the flush of a table does so with --rw, too" {
+@test "with --rw, the flush of a table succeeds only when the rows of a removed, open file have left the store" {
     flush_knows_removed_rows --rw
 }
 

@@ -208,7 +208,7 @@ check_round_trip() { # ARGUMENT... of cv mount
     check_round_trip s3://data "${s3_params[@]}"
 }
 
-@test "and from a directory" {
+@test "odd times, modes and names of attributes come back from a directory" {
     mkdir store
     check_round_trip "file://$PWD/store"
 }
@@ -286,7 +286,7 @@ check_overwrites() { # ORDER...
     check_overwrites once
 }
 
-@test "a published overwrite keeps them through renames and a second overwrite before its upload" {
+@test "a published overwrite keeps headers and extended attributes through renames and a second overwrite before its upload" {
     check_overwrites twice then-rename then-take-directory after-rename then-rename-directory then-there-and-back after-there-and-back
 }
 

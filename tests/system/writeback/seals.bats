@@ -81,7 +81,7 @@ lose_mount() {
     saved
 }
 
-@test "with --rw, too, and the close of a writer waits for that" {
+@test "with --rw, each way to close a file brings the store its finished version only, and a writer's close waits for that" {
     attach_directory --rw
     python3 "$BATS_TEST_DIRNAME/closers.py" rw 3>&-
     saved
@@ -115,7 +115,7 @@ pages.close()'
 }
 
 # The calls of numpy.memmap(path, mode="w+").
-@test "nor with --rw, where the last close still waits for the store" {
+@test "with --rw, an array that is being filled through a mapping does not replace its object, and the last close waits" {
     attach_directory --rw
     echo good >m/array
     python3 -c 'import mmap
@@ -139,12 +139,12 @@ assert open("store/array").read().endswith("data")'
     daemon_crashes
 }
 
-@test "with --rw, neither" {
+@test "with --rw, a crash of the daemon does not replace an object by half a file" {
     attach_directory --rw
     daemon_crashes
 }
 
-@test "nor does a mount that is stopped" {
+@test "a mount that is stopped does not replace an object by half a file" {
     attach_directory --rw
     begin_rewrite wb
     stop fuse
@@ -163,7 +163,7 @@ assert open("store/array").read().endswith("data")'
     cmp m/model store/model
 }
 
-@test "it also waits if the leader dies with the mount, until the user asks for it" {
+@test "a file whose mount has died together with the leader waits until the user asks for its upload" {
     up_with_short_sessions
     attach_directory --rw
     begin_rewrite wb

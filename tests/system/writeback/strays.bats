@@ -35,11 +35,11 @@ strays_are_cleaned() { # DIRECTORY COUNT ARGUMENT... of cv mount
 }
 
 # bats test_tags=long
-@test "also if the bucket's listings have no order" {
+@test "orphaned keys are hidden, reported and deleted in a bucket whose listings have no order" {
     s3_start data
     strays_are_cleaned "$s3_data/data" 40 s3://data "${s3_params[@]}" --param order=any
 }
 
-@test "so are more than a page of them in a directory" {
+@test "more than a page of orphaned keys in a directory are hidden, reported and deleted" {
     strays_are_cleaned store 600 "file://$PWD/store"
 }

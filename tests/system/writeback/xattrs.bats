@@ -62,7 +62,7 @@ for n in range(40):
 }
 
 # bats test_tags=long
-@test "also with --rw, and if the attachment does not show them" {
+@test "with --rw and attributes=none, a directory keeps the changes that another program has made to attributes" {
     check_directory --rw --param attributes=none
 }
 
