@@ -66,7 +66,8 @@ struct cvfs_eof {
     /* A READ that arrives before one of the next two times may have begun before the kernel's last update of the
      * attributes. The kernel would then ignore the size that it shows. */
     uint64_t updated_until_ns; /* set when a call of this host updates the attributes */
-    /* Set when we invalidate the attributes. Dropping all pages resets it, since that waits for the older READs. */
+    /* Set when we invalidate the attributes. It becomes 0 when a drop of all pages ends with no newer invalidation,
+     * because the kernel's drop waits for the READs that began before it. */
     uint64_t invalidated_until_ns;
     /* The value of invalidated_until_ns when the running invalidation of all pages began. */
     uint64_t full_drop_until_ns;

@@ -37,7 +37,7 @@ void master_ufs_stop(struct master_ufs *u);
 
 struct loop *master_ufs_loop(struct master_ufs *u);
 
-/* --- preflight --- */
+/* --- preflight: checks a store before an attachment is created or changed --- */
 struct master_ufs_check {
     /* The results of the check. message has the failure and its remedy, or a remark, or "". */
     int result;

@@ -30,8 +30,9 @@ void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns)
     u->m->trash.next_ns = min(u->m->trash.next_ns, removed_ns + keep_ns + slack_ns);
 }
 
-/* Must the file bypass the trash, because it has an object and this trash keeps only cached data? The object would need
- * a staging key, which readers of the prefix would take for data. */
+/* Must the file bypass the trash? It must if it has bytes in the store and the attachment has
+ * ATTACHMENT_TRASH_IN_CACHE. To be kept, its object would need a staging key, which readers of the prefix would take
+ * for data. */
 static bool is_only_in_store(const struct run *u, const struct meta_inode *i)
 {
     return i->base_bytes &&

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Caches which files each reader may read, so that workers need few permission checks (meta_readable.h). If a worker
- * requests the rights for a file that a catalog or a ticket may have, the leader checks its whole page. The response
- * has the bits of 65,536 ids, and is valid for 10 s. A change of a file clears its bits. Moving a directory between
+ * requests the rights for a file that clients may open from a catalog or by ticket, the leader checks all 1,024 inode
+ * ids of that file's catalog page. The response has a bit for each of the surrounding 65,536 ids (a *span*), set if the
+ * file is known to be readable. It is valid for 10 s. A change of a file clears its bits. Moving a directory between
  * such a file and the top of a subtree clears all. The bits take up to 1/64 of master.memory_bytes. A file without a
  * bit costs one request.
  */

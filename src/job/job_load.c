@@ -31,7 +31,9 @@ struct part {
     uint32_t begin, end;
     uint64_t worker; /* the worker that must get the block; 0: its owner, or a replica */
     bool counts;     /* the part's bytes count towards the file's progress */
-    int error;       /* the error of the first attempt, made by load_group() at requested_ms; 0: none counts */
+    /* The error of the first attempt, which load_group() made at requested_ms. 0: there was no such attempt, or it is
+     * ignored because the worker was lost or had no space. */
+    int error;
     uint64_t requested_ms;
 };
 

@@ -70,7 +70,8 @@ struct ufs_entry {
     bool has_acl;            /* with op->attributes, outside buckets: the file has more rights than its mode shows */
     bool has_xattrs;         /* in a bucket: op->attributes would return xattrs */
     bool unfinished;         /* the write that made the object has not set its ACL yet: see UFS_WRITE_FINISH */
-    /* The id that our write has stored with the object (ufs_write.h); 0: another program made it. */
+    /* The id that our write has stored with the object (ufs_write.h). 0: none is known, for example because another
+     * program has made or changed the object, or the store cannot keep the id. */
     uint64_t tag;
     struct ufs_metadata {
         uint32_t mode, uid, gid; /* `mode` is an st_mode with its type; 0: mode and owners are unknown */
