@@ -2,12 +2,15 @@
 /*
  * Finds the workers that a clean block may come from. Chunks that none of them has come from the under file system.
  *
- *      for a host copy    the parent that the block's owner names (reader_trees.h), then the owner. Both fetch what they lack
- *      otherwise          those that have some of it already: the first in its order, and the holders after an upload. They neither
- *                         fetch nor wait for a fetch, so workers whose maps differ cannot wait for each other
- *      after those        the first in the order of each twin (meta/attachment/meta_twins.h), which may be this worker
- *      if the store fails those that were skipped as slow (fill_peers.h)
- *      as a last resort   every worker, if the store has lost a frozen block. Its pin stays behind when the cluster grows
+ *      for a host copy     the parent that the block's owner names (reader_trees.h), then the owner. Both fetch what
+ *                          they lack
+ *      otherwise           those that have some of it already: the first in its order, and the holders after an upload.
+ *                          They neither fetch nor wait for a fetch, so workers whose maps differ cannot wait for each
+ *                          other
+ *      after those         the first in the order of each twin (meta/attachment/meta_twins.h), which may be this worker
+ *      if the store fails  those that were skipped as slow (fill_peers.h)
+ *      as a last resort    every worker, if the store has lost a frozen block. Its pin stays behind when the cluster
+ *                          grows
  *
  * Owner: the background loop.
  */

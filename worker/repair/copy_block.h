@@ -4,9 +4,9 @@
  * reconcile its replicas, and to move it (meta/op/meta_op_copy.c has the leader's part).
  *
  *      1. Each replica in sync takes the plan's version, so that no earlier writer can change it. It syncs, and sums
- *      its chunks. 2. A chunk that differs or is damaged is overwritten in place, from the first replica that has it
- *      intact. So is a stale
- *         replica that the target has. A target without one gets all of the block; holes stay holes.
+ *         its chunks.
+ *      2. A chunk that differs or is damaged is overwritten in place, from the first replica that has it intact. So is
+ *         a stale replica that the target has. A target without one gets all of the block; holes stay holes.
  *      3. All that were written sync. The target gets the lineage of the sources (worker/block/store/block_lineage.h).
  *
  * It uses the requests of clients, with their checksums. Any thread; it blocks in copy_peers.call().
