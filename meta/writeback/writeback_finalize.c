@@ -29,7 +29,9 @@
 #include "meta/writeback/writeback_inbox.h"
 #include "wire/meta_flags.h"
 
-/* Returns the mark for unfinalized content. In mode fs, only an inode that the ledger has not adopted yet has such a mark. */
+/* Returns the bit of writeback_flags that says that a program has not finished writing the file. In mode fs, only an
+ * inode that was queued below feature level 13 has this bit, until writeback_inbox_adopt() converts it to
+ * LEDGER_UNFINALIZED. */
 static uint32_t unfinalized_mark(const struct run *u, const struct meta_inode *i)
 {
     return is_cached(u, i->attachment) ? MARK_UNFINALIZED : OLD_MARK_UNFINALIZED;
@@ -111,8 +113,9 @@ static bool failure_holds_back(const struct run *u, const struct meta_inode *i, 
 }
 
 /*
- * Finalizes a file in mode fs, and returns whether it has changed the inode. FINALIZER_HURRY does nothing, since the
- * planner finalizes the file when the upload begins. With FINALIZER_USER, the caller writes the rows.
+ * In mode fs, records the file's content as a finished version that may be uploaded. Returns whether *i has changed.
+ * FINALIZER_HURRY does nothing, since the ledger finalizes the file when its upload begins. With FINALIZER_USER, the
+ * caller writes the rows.
  */
 static bool finalize_in_ledger(struct run *u, struct meta_inode *i, enum finalizer by, uint64_t handle)
 {

@@ -1,21 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps marker files such as _SUCCESS truthful in the store when their data is truncated or replaced. The rules S5, W7
- * and W8 add to the order of ledger_wait.c. Nothing here changes a row.
+ * Keeps marker files such as _SUCCESS truthful in the store when their data is truncated or replaced. A marker's
+ * *scope* is the key prefix whose files it declares complete. These rules add to those of ledger_wait.c. Nothing here
+ * changes a row.
  *
- * - S5. An entry whose version is no longer intact ends 2 s after its file was emptied. It stays if a marker was written between the lost
- *   version and the truncation. A large version that was not an append ends only once a later marker exists, because it may be a checkpoint
- *   that is being saved again. Neither exception applies to a file with the name of a log. The entry also stays if its key holds another
- *   file's object. A program may empty a file, close it after at most 4 KiB, and open it again to fill it. That entry ends at once, so that
- *   a header does not replace the object. It is sent only for a log, or while a marker has it in its scope.
- * - W7. A marker that the user has removed or renamed away leaves the store before a write that would make it untrue.
- *   For _SUCCESS, that is any write in its scope. For a marker of its own directory, such as .metadata, it is an
- *   overwrite. Any other marker stays, unless its directory was replaced by another of the same name. If a new marker
- *   has replaced the deletion's entry, the write itself sends the request to delete. Before that, the write waits for
- *   the markers that would give the store another whole checkpoint: the old one under its new name, and those in the
- *   directories beside it. It follows their chains of waits, to avoid a deadlock.
- * - W8. _SUCCESS is written after the deletions in its scope. So is a marker whose directory has taken the name of another.
- * As in K5, the deletions that W7 and W8 need wait for no write.
+ * - S5. If a truncation to zero has destroyed the version that a write was to send, the write is dropped 2 s later. It
+ *   is kept in these cases, of which a) and b) do not apply to a file with the name of a log (SPECIAL_LOG):
+ *     a) a marker was written between that version and the truncation, and so may refer to the version;
+ *     b) the version has 4 MiB or more, is no append, and no later marker exists: a job may be saving it again;
+ *     c) the key holds another file's object, or this file's object has yet to move there;
+ *     d) the file is a marker or has left the key, so no later version can stand in (S4 of ledger_version.c).
+ *   NumPy empties a file, closes it after a header of at most 4 KiB, and opens it again to fill it. The write of such a
+ *   header is dropped at once, so that it does not replace the object, unless the file is a log or in a marker's scope.
+ * - W7. A marker that the user has removed or renamed is deleted from the store before a write that would make it
+ *   untrue. Which writes in its scope do that depends on the marker's name:
+ *     _SUCCESS (SPECIAL_MARKS_ALL)     any write
+ *     .metadata (SPECIAL_MARKS_OWN)    an overwrite
+ *     other markers                    an overwrite, if their directory was replaced by another of the same name
+ *   If a new marker has replaced the deletion's entry, the write itself sends the request to delete. Before that, the
+ *   write waits for the markers that would give the store another whole checkpoint: the old one under its new name, and
+ *   those in the directories beside it. It follows their chains of waits, to avoid a deadlock.
+ * - W8. _SUCCESS is written after the deletions in its scope. So is a marker whose directory has taken the name of
+ *   another.
+ *
+ * The deletions that W7 and W8 need wait for no write, as in rule K5 of ledger_plan.c.
  */
 #include "attachment/special_name.h"
 #include "meta/writeback/ledger/ledger_rows.h"

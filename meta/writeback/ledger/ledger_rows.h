@@ -400,7 +400,9 @@ bool ledger_waits_for_writer(struct ledger *l, struct writeback_item *t, const s
 /* May the leader finalize the file, although nobody has closed it? */
 bool ledger_may_finalize(const struct ledger *l, const struct writeback_item *t);
 
-/* --- ledger_plan.c. A visit does what is next for an entry or inode, commits, and returns as the above --- */
+/* --- ledger_plan.c --- */
+/* A *visit* takes the next action for an entry or inode, and commits. It returns LEDGER_HANDLED, LEDGER_PASSED or an
+ * error. */
 int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledger_entry *e);
 int ledger_advance_deletion(struct ledger *l, struct ledger_entry *e);
 /* Begins or repeats a step. The step is postponed while another request uses its keys, or a file that it overwrites or
