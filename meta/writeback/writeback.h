@@ -121,7 +121,8 @@ int writeback_keeps_orphan(struct run *u, struct meta_inode *i);
 /* May this session open a removed file that nobody has open? Only a worker may, and only while the file still has to be
  * uploaded. */
 bool writeback_may_open_removed(const struct session *s, const struct meta_inode *i);
-/* Is a cutoff about to happen? Then the leader delegates no directory to a mount. */
+/* Is the ledger about to close its open generation (ledger/ledger_generation.c)? Then the leader delegates no directory
+ * to a mount. */
 bool writeback_is_at_cutoff(const struct run *u, uint32_t attachment);
 /* Builds the key prefix of the write-back rows that a detached attachment has left. They are purged with this orphan.
  * Returns the prefix's length, or 0 if there are no such rows. */

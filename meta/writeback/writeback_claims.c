@@ -6,8 +6,8 @@
 #define PATH_HASHES 60u /* a path key has hashes for at most this many directories */
 
 /*
- * Writes the prefix of a path key (writeback_item.h): a hash for each directory that ends within the first `end` bytes.
- * The key's own end counts as a '/'.
+ * Writes the prefix of a row's key in KEYSPACE_BELOW or KEYSPACE_TARGET: a hash for each directory that ends within the
+ * first `end` bytes of the store's `key`. The end of `key` counts as a '/'.
  */
 static uint32_t path_prefix(uint32_t attachment, enum writeback_keyspace keyspace, struct text key, uint32_t end,
                             uint8_t out[META_KEY_MAX])

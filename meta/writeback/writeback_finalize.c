@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides when a file's content is finished, so that write-back may upload it. A client finalizes a file when its
- * program closes it (client/core/client_finalize.h). Until then the inode has a mark. A file that has the mark and no
- * writer is *abandoned*: its mount has crashed, or its session has ended. The store then keeps its object until the
+ * program closes it (client/core/client_finalize.h). Until then the file is *unfinalized*. An unfinalized file without
+ * a writer is *abandoned*: its mount has crashed, or its session has ended. The store then keeps its object until the
  * file is finalized again.
  *
- * A ledger also records the finalized version (writeback_inbox.h). With --rw, appends leave no mark, since any prefix
- * of a log is valid.
+ * A ledger also records the finalized version (writeback_inbox.h). With --rw, an append through O_APPEND does not make
+ * a file unfinalized, since any prefix of a log is valid.
  *
  * - S1. A file is finalized when the program that opened it closes it. A change without a handle finalizes it too. The leader finalizes an
  *   open file for --fsync bucket, cv sync flush --open and max_dirty_age. A client that does not report the opener's close finalizes a file
  *   with its last release.
- * - S2. A crash or the end of a session does not finalize a file, and makes no entry. The file is reported, and nothing waits for its
- *   unfinalized bytes. An earlier entry stays (S4). max_dirty_age finalizes the file, unless it has replaced finalized bytes or a write()
- *   has failed. Writes that are lost with a mount's daemon count as failed, unless their handle has O_APPEND or the file has the name of a
- *   log.
+ * - S2. A crash or the end of a session does not finalize a file, and makes no entry. The file is reported, and nothing
+ *   waits for its unfinalized bytes. An earlier entry stays (S4 of ledger/ledger_version.c). max_dirty_age finalizes
+ *   the file, unless it has replaced finalized bytes or a write() has failed. Writes that are lost with a mount's
+ *   daemon count as failed, unless their handle has O_APPEND or the file has the name of a log.
  * - S3. A failed write() prevents finalization until the program repeats it or truncates the file. If the file has no intact version, its
  *   close makes a failed entry, because a marker may name the file. With O_APPEND or the name of a log, the close makes no entry.
  *
@@ -104,8 +104,8 @@ bool writeback_is_log(const struct run *u, const struct meta_inode *i)
 }
 
 /*
- * Must markers wait for this file? S3: a marker may name a file whose write has failed, unless that is a log or has an
- * older version.
+ * Must markers wait for this file, in which a write() has failed (rule S3)? They must, since they may refer to it,
+ * unless it is a log or its last finalized version is intact.
  */
 static bool failure_holds_back(const struct run *u, const struct meta_inode *i, uint64_t handle)
 {

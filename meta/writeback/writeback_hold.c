@@ -3,16 +3,16 @@
  * Makes sure that an upload sends one consistent state of a file that programs may be writing. The rules:
  *
  *      1. An upload begins only while no writer can change a block without a request: writers have yielded, and their
- *         grants have ended. It waits for a silent writer until that has lost its write lease or its session.
+ *         grants have ended. It waits for a silent writer until the writer has lost its write lease or its session.
  *      2. A later change *spoils* (invalidates) the upload. The worker checks after each read, and gives a spoiled
  *         upload up.
- *      3. If somebody needs the state, the upload *holds* it instead, by copy-on-write. A grant or truncation of a held
- *         block then waits until the worker has a copy (worker/writeback/writeback_cow.h). If the worker has no space
- *         for one, the change waits for the end of the upload.
+ *      3. If the upload is *needed*, it *holds* the file's state instead, by copy-on-write. A grant or truncation of a
+ *         held block then waits until the worker has a copy (worker/writeback/writeback_cow.h). If the worker has no
+ *         space for one, the change waits for the end of the upload.
  *      4. A change that cannot wait, or that waits for a worker without progress, drops the hold.
- *      5. A file that was emptied is *being rewritten* until that handle closes, and no upload begins. If an upload has
- *         waited for that, the next truncation waits for the upload to begin. Otherwise a loop of cp would never let
- *         the upload begin.
+ *      5. A file that a handle has truncated to zero is *being rewritten* until that handle closes, and no upload
+ *         begins. If an upload has waited for such a close, the next truncation waits for the upload to begin.
+ *         Otherwise a loop of cp would never let the upload begin.
  *
  * MARK_HELD says that all changes since the start of the upload have obeyed rule 3. What the worker has copied is only in the leader's
  * memory: a new leader requests the copies again.
@@ -20,8 +20,8 @@
  * Rule 4 applies after 10 s without progress, during cv sync pause, and after 10 s if several clients write. The truncation of rule 5 waits
  * up to 3 s. After a failover, a rewritten file waits for all programs that had it open for writing, and max_dirty_age begins again.
  *
- * Somebody needs the state (rule 3) in three cases: with --rw, if the file has been unsaved for max_dirty_age, or if a
- * marker, a flush or anything else waits for it.
+ * With --rw, every upload is needed (rule 3). In mode fs, an upload is needed if the file has been unsaved for
+ * max_dirty_age, or if a marker, a flush or anything else waits for it.
  *
  * With --rw, a close does not wait for data that other programs write after it was called. It does wait while they keep
  * changing the file's attributes. If another program has truncated the file to zero since the caller's last write, the
@@ -213,7 +213,7 @@ enum writeback_writers writeback_writers_read(const struct writeback_item *t)
     if (notice_inheriting(u) || active_writer(u, i->id, REACHABLE_NO_MORE))
         return WRITERS_SILENT;
     /* A writer that waits for space in a full cache (task/writeback_space.c) cannot yield, because its write is stuck.
-     * It has given up its grants instead, so it counts as still. */
+     * It has given up its grants instead, so an upload may begin. */
     const bool repeats = i->writeback_flags & MARK_SPILLS && t->row.step && writeback_is_staging_key(t->row.key);
     bool spills = (i->writeback_flags & MARK_FULL || repeats) && !handle_others_granted(&u->m->sessions, i->id, 0);
     return spills || !active_writer(u, i->id, REACHABLE_NOW) ? WRITERS_STILL : WRITERS_ACTIVE;
@@ -235,7 +235,7 @@ void writeback_hold_begin(struct writeback_item *t, bool needed)
 
 /*
  * Is the upload protected from writers by copy-on-write (rule 3)? A leader below feature level 10 stored no hold_epoch,
- * and may have ignored MARK_HELD. So the uploads of such a leader are not.
+ * and may have ignored MARK_HELD. So that leader's uploads count as unprotected.
  */
 static bool is_held(const struct run *u, const struct meta_inode *i, const struct meta_writeback_row *row)
 {

@@ -116,7 +116,8 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
     i->writeback_bytes = S_ISREG(i->mode) ? bytes_to_send(i) : 0;
     if (writeback_has_ledger(u, i->attachment))
-        /* Restart the file's age: it may have been queued unpublished at a cutoff, when another file had this name. */
+        /* Restart the file's age: it may have been queued unpublished when the ledger closed a generation, and another
+         * file had this name then. */
         i->writeback_since_ns = u->now_ns;
     writeback_account(u, &before, i);
     if (!S_ISREG(i->mode))

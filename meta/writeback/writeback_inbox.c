@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Puts changed inodes into the ledger's inbox, and adopts inodes that an older feature level has queued. */
+/* Puts changed inodes into the ledger's inbox, and converts the flags of inodes that were queued below feature level
+ * 13. */
 #include "meta/writeback/writeback_inbox.h"
 
 /* The ledger orders changes by time, and one request may make several. So each call advances the request's clock. */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Begins and ends intents: changes of names that go to the store first (task/writeback_first.h). A withdrawal has
- * little to undo: the inode should have its old key again, so the planner moves its object back. Only a deleted or
- * overwritten object cannot return. Then the bucket is the truth, as after a change by another program, and the next
- * listing corrects the names.
+ * Begins and ends intents: changes of names that go to the store first (task/writeback_first.h). An intent is
+ * *withdrawn* if the store refuses the change, or the caller stops retrying. The inode's name has not changed yet, so
+ * the planner simply moves the object back to the old key. Only a deleted or overwritten object cannot return. Then the
+ * bucket is authoritative, as after a change by another program, and the next listing corrects the names.
  */
 #include "meta/writeback/writeback_item.h"
 

@@ -180,8 +180,8 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
     put_op(t->u, REDO_writeback, i->id, t->row.step, news);
 }
 
-/* With --rw the head of the queue is an even time. The children of a renamed directory are due at odd times, so the
- * upload of a close overtakes them. */
+/* With --rw, this returns an even number of nanoseconds. The children of a renamed directory are due at odd times, so
+ * an upload that a close waits for goes before them. */
 uint64_t writeback_item_front(const struct writeback_item *t)
 {
     const uint64_t hint_ns = registry_find(&t->u->m->counter_rows, t->inode.attachment)->hint_ns;

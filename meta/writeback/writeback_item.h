@@ -1,8 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The types and functions that the files of write-back share: the upload queue, its rows, and the flags of queued
- * inodes. An *item* is a queued inode. A *step* is one request of a worker to the store for an item. Each file calls
- * only those on the lines below it:
+ * inodes. The comments of write-back use these words:
+ *
+ *      item             a queued inode
+ *      step             one request of a worker to the store for an item
+ *      visit            a planner examines an item that is due, and takes its next action
+ *      intent           a change of the item's name that the store has to make first (task/writeback_first.c)
+ *      obsolete object  a former object of the item, which write-back has yet to overwrite or delete
+ *      staging key      a hidden key that holds an item's object for a while (writeback_staging.c)
+ *
+ * Each file calls only those on the lines below it:
  *
  *    the planners, which choose the next request: ledger/ for mode fs, and rw/ for --rw
  *    in task/:
@@ -18,7 +26,7 @@
  *      writeback_finalize.c which content is finished
  *      writeback_names.c    refuses names that the store cannot hold
  *      writeback_hold.c     an upload sends one state of its file
- *      writeback_hooks.c    writeback.h                 writeback_fsck.c    the checks of cv fsck
+ *      writeback_hooks.c    the hooks of writeback.h    writeback_fsck.c    the checks of cv fsck
  *      writeback_inbox.c    operations notify the ledger
  *      writeback_record.c   headers that the store has not got yet
  *      writeback_item.c     a queued inode with its keys
@@ -43,7 +51,7 @@
 enum writeback_keyspace {
     KEYSPACE_ITEM,    /* 0, inode: the writeback row of a queued inode */
     KEYSPACE_DUE,     /* writeback_due_ns, inode: the upload queue, sorted by due time */
-    KEYSPACE_MOVE,    /* 0, inode of a renamed directory: the last of its names that is queued */
+    KEYSPACE_MOVE,    /* 0, inode of a renamed directory: the name of the last child that was queued */
     KEYSPACE_CLAIM,   /* two hashes of a key: the inode that has reserved (claimed) that key */
     KEYSPACE_BLOCKER, /* start time, inode of a large upload: its failed attempts */
     /* KEYSPACE_BELOW and KEYSPACE_TARGET exist only with writeback_goes_first(). Their rows have *path keys*: a be32
@@ -196,7 +204,8 @@ uint64_t writeback_silence_ns(const struct writeback_item *t);
 bool writeback_is_overdue(const struct writeback_item *t);
 bool writeback_handles_unknown(const struct writeback_item *t);
 bool writeback_is_read(const struct run *u, const struct meta_inode *i);
-/* Like writeback_is_read(), but a silent session also counts as a reader. */
+/* Can somebody still read the object of this inode without a name? Unlike in writeback_is_read(), a silent session
+ * counts as a reader. */
 bool writeback_may_be_read(const struct run *u, const struct meta_inode *i);
 bool writeback_is_staged(struct writeback_item *t);
 /* Can the item be uploaded to its staging key now? Its object would become its obsolete object. */
@@ -383,10 +392,12 @@ void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text ke
 /* Read and put the inode that is moving to this key (KEYSPACE_TARGET). Inode 0 means no row. */
 int writeback_target_read(struct run *u, uint32_t attachment, struct text key, uint64_t *ret);
 void writeback_target_put(struct run *u, uint32_t attachment, struct text key, uint64_t inode);
-/* Call each() for the inodes in the rows of a keyspace with path keys below this directory's key, until it returns something else than 0. */
+/* Calls each() for the inodes that KEYSPACE_BELOW or KEYSPACE_TARGET has below this directory's key. Stops when each()
+ * returns something other than 0. */
 int writeback_each_below(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct text key,
                          int (*each)(void *arg, uint64_t inode), void *arg);
-/* Does a keyspace with path keys have a row below this directory's key, at any depth? 1 or 0. *ret (may be NULL): the first one's inode. */
+/* Does KEYSPACE_BELOW or KEYSPACE_TARGET have a row below this directory's key, at any depth? Returns 1 or 0. *ret (may
+ * be NULL) gets the inode of the first row. */
 int writeback_any_below(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct text key,
                         uint64_t *ret);
 /* Returns the slot with the time (the daemon's clock_ns()) at which a step last changed this key. Keys with a similar
@@ -471,6 +482,6 @@ void writeback_intent_begin(struct writeback_item *t);  /* the item's row alread
 void writeback_intent_fulfil(struct writeback_item *t); /* the name changes in the same request */
 void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner);
 /* Has the store done all that the item's intent requires? This does not check below a directory. Neither this function
- * nor the next writes a row. */
+ * nor writeback_intent_needs_staging() writes a row. */
 bool writeback_intent_is_met(struct writeback_item *t);
 bool writeback_intent_needs_staging(struct writeback_item *t);

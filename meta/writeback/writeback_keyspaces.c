@@ -55,8 +55,8 @@ int writeback_keyspace_read(struct run *u, uint32_t attachment, enum writeback_k
 }
 
 /* The scan begins at the remembered head of the queue (hint_ns), to skip the many tombstones before it. Each step also
- * leaves a tombstone at the time when its lease would have ended. To skip those, the scan keeps to the 4.3 s whose
- * times share their first four bytes, if it can. */
+ * leaves a tombstone at the time when its lease would have ended. To skip those, the scan reads only the due times that
+ * share their first four bytes with hint_ns (a range of 4.3 s), if until_ns lies in that range. */
 int writeback_window_read(struct run *u, uint32_t attachment, uint64_t until_ns, struct writeback_window *ret)
 {
     uint8_t key[META_KEY_MAX];

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds the file that owns a staging key: a hidden key for a temporary object. The key has the attachment's time of
- * creation, and the inode: writeback_item_staging().
+ * Finds the file that owns a staging key: a hidden key for a temporary object. writeback_item_staging() builds the key
+ * from the attachment's time of creation and the file's inode number.
  */
 #include <stdio.h>
 

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks the changed extended attributes of an inode, and packs them into the upload tasks of workers. An SDK's
- * overwrite of a file with hundreds of attributes waits until the store has them. It gets CV_SYNC_PAUSED or CV_DIRTY if
- * that cannot happen. If a file already has over 256 KiB of them, a program may remove or shrink some, and set values
- * of up to 8 KiB, until 256 KiB of changes wait. Above 4 MiB it may only remove or shrink them, in the order of their
- * names.
+ * Tracks the changed extended attributes of an inode, and packs them into the upload tasks of workers.
+ *
+ * If an SDK overwrites a file and cannot copy all its attributes (it has hundreds), the overwrite waits until the store
+ * has them. It fails with CV_SYNC_PAUSED or CV_DIRTY if they cannot be uploaded.
+ *
+ * A task carries at most 256 KiB of changed attributes, so that is the limit for a file. A store or an older master may
+ * have given a file more. A program may then remove or shrink attributes, and set values of up to 8 KiB, until 256 KiB
+ * of changes are unsaved. Above 4 MiB it may only remove or shrink them, in the order of their names.
  */
 #include "meta/writeback/writeback_xattr.h"
 

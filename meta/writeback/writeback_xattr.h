@@ -5,8 +5,8 @@
  * changed names, until the store has the changes.
  *
  * The row needs no feature level: older masters hide it, and delete it with its inode. But they change attributes
- * without it. So the row has a digest of the attributes. If that differs, or the row is missing, all attributes of the
- * inode count as set.
+ * without updating the row. So the row has a digest of the attributes. If the digest does not match, or the row is
+ * missing, all attributes of the inode count as set.
  */
 #pragma once
 
