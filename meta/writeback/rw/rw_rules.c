@@ -3,16 +3,17 @@
  * Chooses the next request to the store for one inode of an attachment with --rw. Files need no order among them, since
  * callers wait for the store, and intents lock the names (writeback_first.c). The rules:
  *
- *      1. A step ends, and its outcome is committed, before the inode's next one begins. An unknown outcome is looked up.
+ *      1. A step ends, and its outcome is committed, before the inode's next one begins. If the outcome is unknown, a
+ *         worker checks the store for it.
  *      2. Only an obsolete object is deleted. An object is obsolete when its content is elsewhere, or when nobody can read it any more.
  *      3. A step writes only a key that the inode owns or that nobody has reserved. An inode whose key another one
  *         needs moves to its staging key.
  *      4. After a silent worker or an attempt with an unknown outcome, nothing else happens to the inode's keys until
  *         `fence` is over. If a close waits, the same upload is repeated during the fence: whichever request comes
  *         second finds the key changed.
- *      5. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2,
- *         this may cost its object. So an open file first gets a copy under a staging key, and nobody opens a file
- *         whose deletion has begun.
+ *      5. An inode with an intent is planned as if its name had already changed. Despite rule 2, that may delete or
+ *         overwrite an object that is still in use. So an open file first gets a copy under a staging key, and nobody
+ *         opens a file whose deletion has begun.
  *      6. A write waits until the store has the private directories above it, with their rights.
  */
 #include "meta/writeback/rw/rw_plan.h"
@@ -326,7 +327,7 @@ static int plan_further_parts(struct writeback_item *t, bool has_slot, struct rw
     return 0;
 }
 
-/* --- all of it --- */
+/* --- the whole plan --- */
 
 static void assert_plan(struct writeback_item *t, const struct rw_plan *p)
 {

@@ -4,11 +4,12 @@
  *
  * An *early* step is an upload whose stamp (the version of the file's content) is 0, which no real content has. Its
  * attempts add parts and never complete the upload, so they need no pause of the writers and no copy-on-write. An
- * ordinary upload to the same key takes over the step, and gives it the file's stamp. Its worker reads the whole file,
- * and keeps only those parts whose MD5 is that of the bytes. Any other step aborts it.
+ * ordinary upload to the same key takes over the step, and gives it the file's stamp. The worker then reads the whole
+ * file, and keeps only those parts whose MD5 matches the file's bytes. Any other step aborts the early upload.
  *
- * S3 takes an object's metadata with the first request. Only a copy could change it, and a versioned bucket would keep both
- * objects. So the object has the modification time of that moment, and the step is aborted if a program sets an attribute.
+ * S3 takes an object's metadata with the first request. Only a copy could change it, and a versioned bucket would keep
+ * both objects. So the object keeps the modification time that the file had at the first request, and the step is
+ * aborted if a program sets an attribute.
  *
  * The upload begins when the file has one whole part. More parts go whenever the file has grown by writeback_early_bytes (64 MiB). An
  * attempt that runs at the close also sends the short last part. Otherwise the rest goes a tenth of a second after the close.
@@ -114,8 +115,8 @@ bool writeback_early_has_grown(const struct writeback_item *t)
     return t->row.parts && t->inode.size >= t->row.done_bytes + bound(writeback_early_bytes) && !has_unwritten_space(t);
 }
 
-/* WRITEBACK_AGAIN may be left out only from this feature level on. Without that flag, a worker of version 0.5 would not
- * search for orphaned uploads. */
+/* WRITEBACK_AGAIN may be left out only from META_LEVEL_TEMP_PREFIXES on. Without that flag, a worker of version 0.5
+ * would not search for orphaned uploads. */
 bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;

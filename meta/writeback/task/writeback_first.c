@@ -7,14 +7,17 @@
  *                    ^                                                                   |
  *                    +------------------ the client retries -----------------------------+
  *
- * Only the request that finds the intents met changes the names. If it finds an error instead, it returns that, and the intents are
- * withdrawn. So are those whose caller has stopped retrying. Intents are rows, so a new leader continues.
+ * An intent is *met* once the store has made its change. Only the retry that finds all its intents met changes the
+ * namespace. If a retry finds that the store has refused, it returns the error, and the intents are withdrawn
+ * (writeback_intent.c). So are the intents of a caller that has stopped retrying. Intents are rows, so a new leader
+ * continues.
  *
  * An intent also is a lock. Other changes wait for its inode, its new key, and everything below or above them.
  * A new directory or symlink waits as an inode without a name.
  *
- * An intent may have a condition, which the store evaluates. If another object has won, it is imported before the caller gets the error.
- * The condition of a directory applies to each file below it.
+ * An intent may have a condition, which the store evaluates. If the condition fails because of another program's
+ * object, that object is imported before the caller gets the error. The condition of a directory applies to each file
+ * below it.
  */
 #include <dirent.h>
 
@@ -128,7 +131,7 @@ static int read_below(struct change *c, const struct writeback_item *t)
     return min(r, 0);
 }
 
-/* Checks for intents below the new key: a publish may be about to make a directory of the new name. */
+/* Checks for intents below the new key: a file that is being published may need a directory of that name. */
 static int read_below_key(struct change *c)
 {
     int r = c->key.n && !has_intent(c->coming) ? writeback_any_below(c->u, c->attachment, KEYSPACE_TARGET, c->key, NULL)

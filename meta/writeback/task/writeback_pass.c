@@ -12,7 +12,7 @@
 #include "meta/access/meta_subtree.h"
 
 #define WAIT_MAX_NS (10000 * WRITEBACK_MS)
-#define WAIT_SHARE  8 /* an inode waits its age divided by this, so that long waits cost few rows */
+#define WAIT_SHARE  8 /* a waiting inode is checked again after its age divided by this, to write few rows */
 #define TOO_LONG_NS (60000 * WRITEBACK_MS) /* between checks of a path that is too long */
 #define SWEEP_MS    100u                   /* between the pages of writeback_pass_sweep(), however many workers poll */
 #define SWEEPS_MS   2000u                  /* between two scans of the queue by writeback_pass_sweep() */
@@ -165,7 +165,7 @@ int writeback_pass_run(struct writeback_pass *p)
     return r;
 }
 
-/* --- until a restored cluster resumes --- */
+/* --- the sweep of the queue while a restored cluster is paused --- */
 
 /* Does the store already have all that the file's ledger entries would upload? */
 static bool entries_are_met(const struct writeback_item *t)

@@ -30,13 +30,14 @@ struct writeback_pass {
 };
 /* Visit each inode that is due, and respond to the worker. */
 int writeback_pass_run(struct writeback_pass *p);
-/* Finishes an item that the store has completely: its written blocks become cached data. With `leaves`, the item leaves
- * the queue. Returns a VISIT_* value or an error. */
+/* Finishes an item whose changes are all in the store: its written blocks become cached data. With `leaves`, the item
+ * leaves the queue. Returns a VISIT_* value or an error. */
 int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bool leaves);
 /* Scans the next page of the queue while a restored cluster is paused, in any mode. Files that the store already has
  * become clean. The worker gets no task. */
 int writeback_pass_sweep(struct run *u);
-/* Call the next three in this order to start an attempt of the item's step. `needed` goes to writeback_hold_begin(). */
+/* Call the next three in this order to start an attempt of the item's step. With takes_state, the attempt reads the
+ * file. With `needed`, writers must preserve what it reads (writeback_hold_begin()). */
 void writeback_pass_lease(struct writeback_pass *p, struct writeback_item *t, bool takes_state, bool needed);
 struct rec_writeback_task writeback_pass_task(struct writeback_item *t);
 void writeback_put_leased(struct writeback_item *t);
@@ -50,7 +51,7 @@ void writeback_put_blocked(struct writeback_item *t, uint32_t error);
 typedef int writeback_describe_fn(void *arg, struct writeback_item *t, struct rec_writeback_entry *ret);
 int writeback_list_queue(struct run *u, writeback_describe_fn *describe, void *arg); /* handles writeback_list */
 
-/* --- writeback_outcome.c: for the report that is being run. Those with a time return when the inode is due --- */
+/* --- writeback_outcome.c: these record a worker's report. A returned time says when the inode is due again --- */
 typedef uint64_t writeback_outcome_fn(struct writeback_item *t, const struct msg_writeback_report *msg,
                                       struct meta_writeback_counters *counters);
 /* Reads the reported item. -ESTALE: the report is about another attempt. */

@@ -6,10 +6,12 @@
  * written is uploaded to a staging key and becomes cache. The file goes on from there like one that was opened in the
  * bucket. So it can grow beyond the cache, and still appears whole under its name.
  *
- *      WILLING --> OWN     IDLE --> MARK_FULL --> upload --> IDLE --> extent rows go --> SPILLED
+ *      1. The writer sends REQUESTER_WILLING, and gets OUTLOOK_THIS_FILE.
+ *      2. It commits its writes, and sends REQUESTER_IDLE. The file gets MARK_FULL, and is uploaded.
+ *      3. After the upload, the next REQUESTER_IDLE removes the file's extent rows, and gets OUTLOOK_SPILLED.
  *
  * The extent rows are removed only within a request of the idle writer. At any other time workers may have bytes that
- * it has not committed.
+ * the writer has not committed.
  *
  * The parts of multipart uploads lie in unpublished (staged) files, which are closed between requests. Those spill
  * first, for any writer. So does a closed file that is blocked because it is incomplete. It would otherwise keep the

@@ -54,14 +54,14 @@ struct rec_writeback_task writeback_task_of(const struct writeback_item *t);
 /* Blocks the item with an error that the leader has found itself, and adds advice for the user. */
 void writeback_block(struct writeback_item *t, uint32_t error);
 uint64_t writeback_retry_ns(const struct run *u, uint32_t attempts);
-/* The following functions record the current report. Those that return a time return when the inode is due. */
+/* The writeback_report_*() functions record a worker's report. A returned time says when the inode is due again. */
 void writeback_report_progress(struct writeback_item *t, struct meta_writeback_counters *counters);
 /* Counts a successful step. */
 void writeback_report_count(const struct writeback_item *t, struct meta_writeback_counters *counters);
 uint64_t writeback_report_error(struct writeback_item *t);
 /*
- * Records a failed attempt. The step stays in the row: the next attempt finds out what happened. late_until_ns 0: no
- * request can still land.
+ * Records a failed attempt. The step stays in the row: the next attempt finds out what happened. A request of this
+ * attempt may still reach the store until late_until_ns; 0: none can.
  */
 uint64_t writeback_report_failure(struct writeback_item *t, uint64_t late_until_ns);
 
@@ -102,7 +102,7 @@ bool writeback_offer_awaits_writers(struct writeback_offer *o, const struct writ
                                     enum writeback_writers writers, bool large);
 /*
  * Call the next three in this order to start an attempt of the item's step. With takes_state, the attempt reads the
- * file. `needed` goes to writeback_hold_begin().
+ * file. With `needed`, writers must preserve what it reads (writeback_hold_begin()).
  */
 void writeback_offer_lease(const struct writeback_offer *o, struct writeback_item *t, bool takes_state, bool needed);
 int writeback_offer_append(const struct writeback_offer *o, struct writeback_item *t, struct rec_writeback_task *task,
