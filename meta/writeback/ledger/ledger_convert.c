@@ -2,10 +2,11 @@
 /*
  * Converts the queue of an attachment that was made below feature level 13, in any state that the old planner has left.
  * Each queued inode and each inode that has reserved a key enters the inbox, and ledger_item() takes over its keys.
- * Then the old planner's rows are deleted. All entries are open, and no request begins before the end.
+ * Then the old planner's rows are deleted. All new entries join the open generation, and no request to the store begins
+ * until the conversion has ended.
  *
- * The leader converts by itself (op/meta_op_level.c). Only the expansion of renamed directories waits for a worker's poll, because it
- * may have to list the store.
+ * The leader converts without a worker (op/meta_op_level.c). Only the children of renamed directories are queued during
+ * a worker's poll, because the store may have to be listed for them.
  */
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"

@@ -2,22 +2,24 @@
 /*
  * Closes and reopens the ledger's generations. A *cutoff* closes the open generation, so that a busy job cannot keep
  * replacing entries before they are uploaded (G1). If the closed entries cannot finish, G2 reopens them. Nothing
- * replaces a closed entry, and its file stays in the cache even if a program removes it.
+ * replaces a closed entry, and its file stays in the cache even if a program removes it. A closed entry is *outdated*
+ * if its key also has an open entry.
  *
- * - G1. The leader wants to close the generation when an entry has waited for a second, or for a flush. It also wants to when an unsent
- *   file is removed that is large or older than a second. It closes the generation only if no entry is outdated, each rename has ended or
- *   failed, and it is quiet (W6). After 5 s, it no longer waits for a pause in removals. So the cache holds at most one earlier state. Up
- *   to 16 generations can be closed. A closed log keeps its delay. Its next append moves it to the open generation, unless a closed marker
- *   has it in its scope.
- * - G2. Closed generations can get stuck: each closed write has failed, is waiting or is sparse. If a closed entry is then outdated or a
- *   rename, the leader *reopens* all generations. It also does so when 16 are stuck. It drops all outdated entries, because dropping only
- *   the failed one would release its marker. The closed deletion of a marker also waits for this if the marker is back in the same
- *   directory.
- * - G3. A flush recalls the delegated directories. It ends the delays that save requests, except those of logs outside its path. Each entry
- *   has the time of the oldest change that its key lacks, and passes that time on when it is replaced or dropped. The flush waits until no
- *   entry is older than its start, except for those that wait for a writer. A file that it waits for may be removed before its generation
- *   is closed.
- *   That deletion then stays, although the key has no object. So by W5, the flush waits for the file's successor.
+ * - G1. The leader wants to close the generation when an entry has waited for a second, or for a flush. It also wants
+ *   to when a program removes an unsent file that is large or older than a second. It closes the generation only if no
+ *   entry is outdated, each rename has ended or failed, and changes have paused (W6 of ledger_wait.c). After 5 s, it no
+ *   longer waits for a pause in removals. So the cache holds at most one earlier state. Up to 16 generations can be
+ *   closed. The closed write of a log is still delayed (ledger_version.c). The next append moves it to the open
+ *   generation, unless the log is in a closed marker's scope.
+ * - G2. Closed generations can get stuck: each closed write has failed, is waiting or is sparse. If a closed entry is
+ *   then outdated or a rename, the leader *reopens* all generations. It also does so when 16 are stuck. It drops all
+ *   outdated entries, because dropping only the failed one would let its marker be uploaded without the data. The
+ *   closed deletion of a marker also waits for a reopening if a new marker has its name in the same directory.
+ * - G3. A flush recalls the delegated directories. It ends the delays that save requests, except those of logs outside
+ *   its path. Each entry has the time of the oldest change that its key lacks, and passes that time on when it is
+ *   replaced or dropped. The flush waits until no entry is older than its start, except for those that wait for a
+ *   writer. A file that it waits for may be removed before its generation is closed. The file's deletion then stays,
+ *   although the key has no object. Deletions wait for writes (W5), so the flush waits for whatever replaces the file.
  *
  * So if a job writes faster than its files are uploaded, the bucket skips some checkpoints, but keeps getting newer
  * ones. The removed files of a closed generation count as unsaved until they are uploaded.

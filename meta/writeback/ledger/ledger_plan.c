@@ -12,14 +12,14 @@
  *   fence is over. If a retry has succeeded, the entry still ends at once. After the fence, a worker checks the written key
  *   again.
  * - K3. Before a request replaces or deletes an object, the object is copied to the staging key of the inode whose
- *   content it is, if that inode still needs it. It needs it if it has a name, a write, a reader or a place in the
- *   trash, or if a file that has overwritten it must still inherit its headers. The entry waits until that copy
+ *   content it is, if that inode still needs it. That is so if the inode has a name, a write, a reader or a place in
+ *   the trash, or if a file that has overwritten it must still inherit its headers. The entry waits until that copy
  *   succeeds or is no longer needed. An unused staging key is deleted.
  * - K4. After an upload, the inode refers to the new object. It keeps its present object if that has bytes that the new
  *   one lacks. That happens when a file was finalized, grew further and was uploaded to a staging key to free a full
  *   cache.
- * - K5. When a write waits for nothing else, it has the removed keys that clash with it deleted. Those deletions then wait only for each
- *   other, and under W1 and W2.
+ * - K5. A removed key may *clash* with a write, as the file `a` does with `a/b`. Once the write waits for nothing else,
+ *   the deletions of such keys go first. They then wait only for each other, and by W1 and W2 of ledger_wait.c.
  * - K6. A bucket renames by a copy and a deletion. A store that can move a file moves it instead, if the old key's next entry is a
  *   deletion.
  *   It still copies if a failed rename covers the old key. It also copies if a marker with an entry covers that key, and the marker has an

@@ -202,7 +202,8 @@ static inline bool ledger_has_failed(const struct writeback_item *t)
 {
     return t->row.attempts >= LEDGER_ATTEMPTS || (t->row.conflict && t->row.attempts);
 }
-/* Marks a write as stalled. Small files no longer wait for this write (W4), and G2 does not expect it to end. */
+/* Marks a write as stalled. Small files no longer wait for this write (rule W4), and its generation can count as stuck
+ * (rule G2). */
 static inline void ledger_stall(struct ledger_entry *e)
 {
     e->row.kind = e->row.kind == KIND_LARGE ? KIND_SMALL : e->row.kind;
@@ -258,8 +259,8 @@ struct ledger_path ledger_entry_path(const struct meta_ledger_entry *e, enum led
 
 /* How many entries of these kinds have this generation or an earlier one. */
 uint64_t ledger_count(const struct ledger *l, uint32_t kinds, uint32_t generation);
-/* Call each() for the entries of the inodes [from, *end), each in a transaction of its own. It lowers *end after about a page, but never
- * within an inode. */
+/* Calls each() for the entries of the inodes [from, *end), each in a transaction of its own. It stops between two
+ * inodes after about a page of entries, and lowers *end to that place. */
 int ledger_each_entry(struct ledger *l, uint32_t kinds, uint64_t from, uint64_t *end,
                       void (*each)(void *, struct ledger_entry *), void *arg);
 struct ledger_range {
@@ -319,7 +320,7 @@ bool ledger_deletions_wait(const struct ledger *l, uint32_t generation);
 bool ledger_is_called_in(const struct ledger *l);
 /* Returns 0 if changes have paused (rule W6), or else when to check again. */
 uint64_t ledger_quiet_at(const struct ledger *l);
-/* May the store move the object from `source`, and not copy it (K6)? */
+/* May the store move the object from `source`, and not copy it (rule K6 of ledger_plan.c)? */
 bool ledger_may_move(struct ledger *l, const struct ledger_entry *e, struct text source);
 
 /* --- ledger_marker.c. Nothing here changes a row --- */

@@ -129,8 +129,8 @@ int ledger_temp_prefix_begin(struct ledger *l, uint64_t directory, uint64_t sinc
 }
 
 /*
- * Adds the stalled rename that stands at the directory's real key. Its old prefix is no key, so W2 makes nothing wait
- * for it. The strings of an entry must last until the commit.
+ * Adds the stalled rename that stands at the directory's real key. The rename's old prefix matches no key, so no entry
+ * waits for it by rule W2. The strings of an entry must last until the commit.
  */
 void ledger_temp_prefix_record(struct ledger *l, const struct writeback_item *dir)
 {

@@ -13,11 +13,11 @@
  * A file is *short-lived* if it was renamed or removed within a second of its last write. Removals and the files of a delegated directory
  * also wait a second.
  *
- * - S4. Only a finalized version is uploaded to a visible key. A marker is sent in exactly the version of its entry, and the entry holds
- *   its bytes if they are at most 4 KiB. A file that has left the entry's key is also sent in exactly that version, but the entry holds no
- *   bytes.
- *   Any other file is sent in its newest finalized version. If that is not intact, the entry waits for the writer, or fails if there is
- *   none. But if the entry is closed or awaited, and the writer has not emptied the file, the leader finalizes the file instead. A file
+ * - S4. Only a finalized version is uploaded to a visible key. A marker is sent in exactly the version of its entry,
+ *   and the entry holds its bytes if they are at most 4 KiB. A file that has left the entry's key is also sent in
+ *   exactly that version, but the entry holds no bytes. Any other file is sent in its newest finalized version. If a
+ *   writer has overwritten part of that version, the entry waits for the writer, or fails if there is none. But if the
+ *   entry is closed or awaited, and the writer has not emptied the file, the leader finalizes the file instead. A file
  *   that was never finalized is finalized like that only if it has O_APPEND or the name of a log.
  */
 #include "meta/writeback/ledger/ledger_rows.h"
@@ -55,8 +55,9 @@ bool ledger_is_exact(const struct writeback_item *t, const struct ledger_entry *
     return e->row.kind == KIND_MARKER || !text_equal(t->row.known_key, e->row.key);
 }
 
-/* NumPy begins a memmap by writing a header, closing the file and opening it again. The result is false if the file is
- * in a marker's scope, since the marker may refer to the small version. */
+/* Is the finalized version only a header, which need not be uploaded? NumPy begins a memmap by writing a header,
+ * closing the file and opening it again. The result is false if the file is in a marker's scope, since the marker may
+ * refer to the small version. */
 bool ledger_has_only_header(struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
