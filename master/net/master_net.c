@@ -3,15 +3,15 @@
  * Receives the requests of one network loop, runs the reads, and passes the changes to the applier. A request is in one
  * place at a time:
  *
- *      arrived --group--> [read lock] --> uncertain --> held --> answered
+ *      arrived --group--> [read lock] --> uncertain --> waiting --> answered
  *          ^   \                     \--> with the apply thread --> uncertain --> answered
  *          |    \--> file thread (rows from disk) --.
  *          |-----------------------------------------'------ with the apply thread: rows left memory: again
  *          '--> thread ufs (names of an under file system) --> again
  *
- * The requests that have arrived run in groups, each under one read lock. A response is *uncertain* while it waits for
- * a confirmation that this master still leads. A read's response is *held* until the changes that it has seen are safe
- * to acknowledge.
+ * The requests that have arrived run in groups, each under one read lock. A response is *uncertain* until this master
+ * is sure that it still leads. A read's response is then *waiting* until the changes that it has seen are safe to
+ * acknowledge.
  */
 #include "master/net/master_net.h"
 
