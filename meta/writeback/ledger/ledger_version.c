@@ -16,9 +16,9 @@
  * - S4. Only a finalized version is uploaded to a visible key. A marker is sent in exactly the version of its entry,
  *   and the entry holds its bytes if they are at most 4 KiB. A file that has left the entry's key is also sent in
  *   exactly that version, but the entry holds no bytes. Any other file is sent in its newest finalized version. If a
- *   writer has overwritten part of that version, the entry waits for the writer, or fails if there is none. But if the
- *   entry is closed or awaited, and the writer has not emptied the file, the leader finalizes the file instead. A file
- *   that was never finalized is finalized like that only if it has O_APPEND or the name of a log.
+ *   writer has overwritten or truncated that version, the entry waits for the writer, or fails if there is none. But if
+ *   the entry is closed or awaited, and the writer has not emptied the file, the leader finalizes the file instead. A
+ *   file that was never finalized is finalized like that only if it has O_APPEND or the name of a log.
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
