@@ -50,7 +50,8 @@ int host_listen(struct cli *cli, const char *address, bool requested);
 /* Returns whether only this host can reach an address ("127.0.0.1:8995", "unix:/path"). */
 bool host_is_loopback(const char *address);
 
-/* Returns whether any daemon is installed here, and no option (--cluster, --dir) names another cluster. */
+/* Returns whether any daemon is installed on this host, and cv works with their cluster. It does not if an option
+ * (--cluster, --dir) names a cluster, if cv local has made the current one, or in a pod of a Helm release. */
 bool host_is_one(struct cli *cli, const struct host_daemon daemons[HOST_DAEMONS]);
 
 /* Prints each daemon's state and the next command on stderr, for when no master responds. */

@@ -276,7 +276,8 @@ static int copy_all(struct copying *c, const char *verb, char **sources, int n, 
                         "into '%s%s'", c->to == COPY_CLUSTER ? ":" : "", target);
     }
     c->workerless = c->to == COPY_CLUSTER && has_no_worker(c->cv);
-    if (c->to == COPY_CLUSTER) /* if this runs out of memory, each change just waits for its commit */
+    /* Provisional changes only make the copy faster. Without memory for them, each change waits for its commit. */
+    if (c->to == COPY_CLUSTER)
         (void)client_provisional_start(c->cv, NULL, PROVISIONAL_COPIES);
     progress_start(&c->progress, c->cli, verb, NULL);
     c->progress.leaves = "unfinished copies may be left there as .NAME.cv-XXXXXXXX: remove them";

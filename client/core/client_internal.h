@@ -171,7 +171,7 @@ struct client_notices {
     uint64_t untracked_until_ns;
     struct client_listener *listener;
     uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
-    uint32_t recalled;    /* open files that need a handle before we acknowledge */
+    uint32_t recalled;    /* files opened from the catalog that need a handle before we acknowledge their recall */
     uint64_t checks_work; /* the listener's invalidation for those checked files that had changed */
     struct client_unacked_notices older, newer;
     _Atomic uint64_t last_notice_ns; /* when the last notice came, or some were lost. Any thread */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The state that all threads of a master share: the namespace with its lock, the database below it, and atomic fields
- * that say whether this master leads and which responses may leave. All other state belongs to one thread.
+ * that say whether this master leads and which responses may leave. The leases and the clock are shared too, and
+ * each has its own mutex.
  *
  *      network loops   read lock: look up, prepare            wait for `safe`
  *      applier         write lock: execute, commit, apply     advances `safe`

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The set of names that a store's listing has returned, as 64-bit hashes: 8 to 16 bytes a name. After the last page,
- * names of the directory that are not in the set have been deleted in the under file system. All zero is an empty set.
+ * The set of names that a store's listing has returned, as 64-bit hashes. A large set takes 11 to 21 bytes a name.
+ * After the last page, names of the directory that are not in the set have been deleted in the store. A zeroed struct
+ * is an empty set.
  */
 #pragma once
 

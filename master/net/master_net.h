@@ -89,7 +89,7 @@ struct net_request {
     struct master_import_wait wait;
     struct meta_changes changes; /* the result of MSG compare */
     uint32_t requested;          /* how often the request has waited for an import */
-    struct buf name;             /* the name of an object that has been replaced */
+    struct buf name;             /* the name to import again, after a worker has found its object changed */
     int outcome;                 /* the outcome of the current attempt */
 };
 

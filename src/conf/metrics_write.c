@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes metrics in two formats: Prometheus text, and JSON for the dashboard and scripts. */
+/* Writes metrics in two formats: Prometheus text, and JSON for scripts (the page /metrics.json). */
 #include <dirent.h>
 #include <inttypes.h>
 #include <stdio.h>

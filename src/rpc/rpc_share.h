@@ -16,7 +16,7 @@
 #define SHARE_REQUESTS 2048 /* requests in progress at once, which the busy clients divide among them */
 /* A client counts as busy from so many requests in progress; no client's limit is lower. */
 #define SHARE_BUSY          64
-#define SHARE_FLOOR         16           /* requests that a connection may always have in progress */
+#define SHARE_FLOOR         16           /* SHARE_REQUESTS pauses no connection with fewer requests in progress */
 #define SHARE_BYTES         (64u << 20)  /* the most bytes of one client's requests in progress */
 #define SHARE_OVERHEAD      4096         /* bytes that each request adds for the server's state */
 #define SHARE_UNSENT        (256u << 20) /* the most bytes of responses that one client may leave unread */

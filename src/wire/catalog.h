@@ -45,7 +45,7 @@ enum catalog_left_out {
     CATALOG_OTHER_NAME = 6,
     CATALOG_UNREADABLE = 7, /* the file's directory is unreadable */
     CATALOG_RECALLED = 8,
-    CATALOG_NOT_LISTED = 9, /* the catalog's pages include the file, but its name has expired */
+    CATALOG_NOT_LISTED = 9, /* the file qualifies, but its directory was not listed within max_staleness */
     CATALOG_LEFT_OUT_COUNT
 };
 

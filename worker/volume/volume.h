@@ -163,7 +163,7 @@ struct worker_volumes {
     _Atomic uint64_t promoted, demoted, trimmed, expired;
 
     struct route_shard shards[VOLUME_ROUTE_SHARDS];
-    _Atomic uint32_t copies[VOLUME_COPY_COUNTS]; /* counters for volume_copies_of() */
+    _Atomic uint32_t copies[VOLUME_COPY_COUNTS]; /* blocks copied by moves, by inode: see volume_copies_of() */
 
     /* The following fields belong to volume_queue.c and volume_work.c. */
     struct io_queue shared_queue;
@@ -301,7 +301,7 @@ struct worker_route {
 
 enum route_access {
     ROUTE_ACCESS_OPEN,
-    ROUTE_ACCESS_NO_WRITERS, /* a written block is being copied */
+    ROUTE_ACCESS_NO_WRITERS, /* a move is copying the block to another volume, so writers wait but readers do not */
     ROUTE_ACCESS_CLOSED,     /* the block is changing its volume */
     ROUTE_ACCESS_DRAINING,   /* the block must change its volume, so new users wait until the last one has gone */
 };
