@@ -134,7 +134,8 @@ static uint64_t library_bytes(const struct serving *s)
     uint64_t share = cvfs_budget(s->o).library_bytes, chosen = client_tune(config);
     if (!s->o->memory_bytes)
         return chosen;
-    client_tuning.default_memory_bytes = 0; /* the budget is a hard limit */
+    /* The mount's memory budget is a hard limit, so the client library must not grow its memory. */
+    client_tuning.default_memory_bytes = 0;
     if (!config_is_set(config, &client_section, "memory_bytes"))
         return share;
     return config_is_set(config, &cvfs_section, "memory_bytes") ? min(chosen, share) : chosen;

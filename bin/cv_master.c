@@ -235,7 +235,7 @@ static int rejoin(const struct config *config, int count, char **arguments)
                    dir);
         return DAEMON_FAILED;
     }
-    closep(&lock_fd); /* release the lock, which the rejoin takes itself */
+    closep(&lock_fd); /* release the directory's lock, because the rejoin takes that lock itself */
     int r = master_dir_cluster(dir, &cluster);
     if (r == 0) {
         print_text(
