@@ -98,7 +98,8 @@ int accounts_reach(struct accounts *all)
     r = query_leader(all, cv);
     if (r < 0 || all->may_fetch)
         return r;
-    r = client_key_fetch(cv, TEXT(""), 0, &none); /* no key has the empty id */
+    /* Test whether the masters let the gateway fetch keys, with an id that no key has. */
+    r = client_key_fetch(cv, TEXT(""), 0, &none);
     all->may_fetch = r == 0 || r == -CV_KEY_REVOKED;
     return all->may_fetch ? 0 : r;
 }

@@ -17,7 +17,7 @@ struct account {
     /* The memory that this key's requests use for XML or JSON bodies and listings: exchange_hold(). */
     _Atomic uint64_t held_bytes;
 
-    struct list link; /* the lock of all accounts guards this field and the next four */
+    struct list link; /* the mutex of struct accounts guards this field and the next four */
     unsigned refs;
     uint64_t used_ms, tidied_ms;
     bool refused, tidying;

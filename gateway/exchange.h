@@ -36,7 +36,8 @@ struct exchange {
 
     enum gateway_op op;
     struct account *account; /* a reference to the client's account, or NULL */
-    uint64_t losses;         /* client_losses_reported() before the request's first change */
+    /* How often the account's handle had reported lost changes (-CV_ACK_LOST) before this request's first change. */
+    uint64_t losses;
     uint64_t held_bytes;
     void *call; /* the protocol's state */
     void (*receive)(struct exchange *x, const uint8_t *p, size_t n);

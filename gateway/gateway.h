@@ -30,8 +30,9 @@ struct exchange;
 
 struct gateway_config {
     const struct gateway_options *options;
-    const char *masters, *config_path; /* as in curvine_options */
-    uint64_t memory_bytes;             /* the memory limit of each key's handle */
+    /* The masters' addresses and the configuration file, for each key's client handle. */
+    const char *masters, *config_path;
+    uint64_t memory_bytes; /* the memory limit of each key's handle */
     struct metrics *metrics;
     void (*begin)(struct exchange *x); /* called for each new request (exchange.h) */
     void (*tidy)(struct account *a);   /* called periodically for each key in use, on a helper thread */

@@ -22,8 +22,9 @@ struct pinned_pages {
     struct list link;
     struct account *account;
     struct buf pins; /* an array of struct lent, oldest first */
-    int socket;      /* a duplicate of a socket that the gateway has closed first, or -1 */
-    int queued;      /* bytes in the socket's send queue when it last shrank */
+    /* A duplicate of the connection's socket, kept after the gateway has closed it to watch the send queue; or -1. */
+    int socket;
+    int queued; /* bytes in the socket's send queue when it last shrank */
     uint64_t idle_ms, due_ms;
 };
 

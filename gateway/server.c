@@ -37,7 +37,7 @@
 struct server {
     struct gateway *gateway;
     struct MHD_Daemon *daemon;
-    _Atomic int quiet_fd;                 /* the listening socket, once it accepts no connections */
+    _Atomic int quiet_fd; /* the listening socket after the server has stopped accepting connections; -1 before */
     struct http_certificate *certificate; /* the server's certificate; NULL: no TLS */
     _Atomic uint32_t connections, visits, suspended;
     _Atomic uint64_t buffer_bytes; /* the size of all requests' buffers */
@@ -68,7 +68,7 @@ struct visit {
     size_t n, capacity;
     uint64_t at;       /* the position in the response */
     uint64_t position; /* the position in a download that is sent in pieces (DOWNLOAD_PIECES) */
-    int64_t fetch;     /* the result of a helper's read */
+    int64_t fetch;     /* the result of a helper thread's download_read(): the bytes read, or an error */
 };
 
 /* ---- connections ---- */

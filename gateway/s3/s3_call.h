@@ -14,11 +14,11 @@
 
 /* The bucket and key of a request, and their paths in the namespace. */
 struct place {
-    const char *bucket, *key; /* NULL: the request names none */
+    const char *bucket, *key; /* the bucket and key that the request names; NULL if it names none */
     /* The paths of the bucket and the key in the namespace, without the key's last slash. */
     const char *bucket_path, *path;
     bool directory;    /* the key ends with a slash */
-    const char *fault; /* why the key is not a valid path, if it has to be one */
+    const char *fault; /* why the key is not a valid path; set only if the request needs a valid one */
     struct curvine_attr bucket_attr;
 };
 
@@ -26,13 +26,16 @@ struct place {
 struct payload {
     uint64_t length, taken; /* the content's length, which may be LENGTH_UNKNOWN; the bytes received so far */
     uint64_t limit;
-    bool chunked, is_xml; /* a body that is neither content nor XML is checked and dropped */
+    /* Whether the body has the aws-chunked encoding, and whether it is XML. A body that is neither an object's content
+     * nor XML is checked and dropped. */
+    bool chunked, is_xml;
     struct chunks chunks;
     struct checksum sha256, md5, sum;
-    enum checksum_kind kind;         /* the kind of checksum that is computed */
-    const char *given;               /* the checksum's value in a header, or NULL */
-    struct checksum_value given_md5; /* the MD5 that the client has sent; n 0: none */
-    struct curvine_file *file;       /* where the content goes, or NULL */
+    enum checksum_kind kind; /* the kind of checksum that is computed */
+    const char *given;       /* the checksum's value in a header, or NULL */
+    /* The body's MD5 as the client has sent it; its length is 0 if the client sent none. */
+    struct checksum_value given_md5;
+    struct curvine_file *file; /* where the content goes, or NULL */
     uint64_t offset;
     struct buf xml;
     char etag[ETAG_SIZE], checksum[CHECKSUM_TEXT_SIZE]; /* set when the body has ended; checksum may be empty */
@@ -44,7 +47,7 @@ struct call {
     struct curvine *cv;
     const struct route *route;
     struct place at;
-    uint32_t part_number; /* 0: the request names none */
+    uint32_t part_number; /* the number of the part that the request names; 0: it names none */
     struct signature signature;
     struct s3_fault fault;
     struct payload payload;

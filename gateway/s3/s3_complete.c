@@ -313,7 +313,7 @@ static int complete_in_place(struct call *c, const struct completion *m)
     if (r < 0)
         return r;
     r = object_publish_by(c, &(struct curvine_request){.path2 = path}, &m->condition);
-    return r == -EXDEV ? NOT_IN_PLACE : r; /* an attachment begins between the bucket and the key */
+    return r == -EXDEV ? NOT_IN_PLACE : r; /* -EXDEV: the key lies in another attachment than the upload's data file */
 }
 
 /* Returns whether an earlier request has already put this upload's object at `path`. */

@@ -630,7 +630,8 @@ int object_publish(struct call *c, struct curvine_file **file, const struct reco
         r = record_apply(c, curvine_file_inode(*file), record, 0);
     if (r == 0)
         r = object_publish_by(c, &q, when);
-    int closed = curvine_file_close(take(*file)); /* with --rw in an older cluster, this waits for the bucket */
+    /* In a writable attachment (--rw) of an older cluster, the close waits for the upload to the bucket. */
+    int closed = curvine_file_close(take(*file));
     return r < 0 || q.attr.flags & ATTR_PUBLISHES ? r : closed;
 }
 

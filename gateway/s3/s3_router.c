@@ -22,11 +22,13 @@ enum route_flag {
 static const struct route {
     const char *method;
     enum target target;
-    const char *param; /* a parameter that the request has; NULL: it has none of `subresources` */
+    /* The query parameter that selects this route; NULL: the route is for requests without a subresource. */
+    const char *param;
     enum gateway_op op;
     int (*run)(struct call *c);
     unsigned flags;
-    int (*begin)(struct call *c); /* runs before the body arrives; set if the body is content */
+    /* Prepares to receive an object's content, before the body arrives; NULL: the body is no such content. */
+    int (*begin)(struct call *c);
 } routes[] = {
     // clang-format off
     {"GET",    OBJECT,  NULL,         GATEWAY_GET,      s3_get_object},

@@ -231,7 +231,9 @@ int upload_find(struct call *c, struct upload *ret)
 
 struct writing_part {
     const char *own_path, *slot_path;
-    uint64_t slot; /* the slot's inode; 0: the part gets a separate file */
+    /* The inode of the file that reserves the part's place in the shared data file; 0: the part gets a separate
+     * file. */
+    uint64_t slot;
 };
 
 /* Frees the place (slot) of a failed part in the shared data file. If the close fails, writes may still arrive, so the
@@ -308,7 +310,7 @@ int part_begin(struct call *c, const struct upload *u, uint32_t number)
 
 static int end_in_slot(struct call *c, const struct writing_part *w, const struct record *record)
 {
-    c->undo = NULL; /* whatever fails from here on, the slot stays taken */
+    c->undo = NULL; /* from here on, the part's place in the shared data file stays reserved even after a failure */
     int r = curvine_fsync(c->payload.file), closed = curvine_file_close(take(c->payload.file));
     if (r < 0 || (r = closed) < 0 || (r = record_put(c->cv, w->slot, record, 0)) < 0)
         return r;

@@ -69,7 +69,7 @@ struct part {
     uint64_t size, time_ns;
     uint64_t inode;     /* the inode of the part's separate file; 0: the part is in the upload's shared data file */
     uint64_t slot_size; /* the bytes that the part has in a shared data file; 0: none */
-    bool refers;        /* the part refers to another object, whose inode and version these fields have */
+    bool refers;        /* the part is a range of another object, which `inode`, `version` and `offset` identify */
     uint64_t version, offset;
     enum checksum_kind kind;
     char etag[ETAG_SIZE], checksum[CHECKSUM_TEXT_SIZE];

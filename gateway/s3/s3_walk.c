@@ -21,7 +21,8 @@ struct level {
     struct walk *w;
     size_t at;
     struct buf held;
-    struct buf odd; /* struct held for escaped names, unescaped, in descending order */
+    /* The entries with escaped names, as an array of struct held, in descending order of their unescaped names. */
+    struct buf odd;
 };
 
 static int walk_directory(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at);

@@ -19,8 +19,9 @@ struct walk {
     bool truncated;
     char last[KEY_MAX + 1];                 /* the last key that was passed to show() */
     char key[KEY_MAX + FILES_NAME_MAX + 2]; /* the current key */
-    struct flat flat; /* the flat listing of the highest directory with --rw that the walk is in */
-    size_t flat_at;   /* the length of the key of the flat listing's directory */
+    /* The recursive listing of the outermost directory of a writable attachment (--rw) that the walk is in. */
+    struct flat flat;
+    size_t flat_at; /* the length of the key of the flat listing's directory */
     bool flat_failed;
 };
 

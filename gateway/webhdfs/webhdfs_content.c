@@ -45,7 +45,8 @@ int web_open_file(struct web_call *c)
         return r;
     if (web_flag(c, "noredirect", false) && !web_flag(c, "data", false))
         return redirect(c);
-    offset = min(offset, attr.size); /* after an error here, Hadoop's stream would treat the whole file as empty */
+    /* Clamp an offset beyond the end, since an error would make Hadoop's stream treat the whole file as empty. */
+    offset = min(offset, attr.size);
     r = download_init(&c->x->download, take(c->file), offset, min(length, attr.size - offset), !c->x->secure);
     exchange_reply(c->x, "Content-Type", "application/octet-stream");
     return r < 0 ? r : web_respond(c, 200);
