@@ -25,7 +25,7 @@ struct journal_dial {
     struct loop *loop;
     const struct journal_self *self; /* borrowed while the connection attempt runs */
     enum peer_channel channel;
-    uint64_t to;                     /* the node that should be there; 0: any */
+    uint64_t to;                     /* the id of the node that is expected at `address`; 0: any node */
     char address[RAFT_ADDRESS_SIZE]; /* "host:port" */
     uint32_t step_ms;                /* the timeout of a connect, and of the response */
     uint32_t silent_ms; /* the established connection ends when sent data is not acknowledged for so long */

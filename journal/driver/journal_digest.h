@@ -20,7 +20,7 @@ struct journal_digest {
      * report only the log's indexes. */
     uint64_t from, to;
     uint64_t first, last, commit; /* the log's first entry, its last entry on disk, and the last known as committed */
-    uint64_t covered;             /* the digest covers the entries from..covered; from - 1: none */
+    uint64_t covered;             /* the last entry that the digest covers; `from` - 1 if it covers none */
     uint64_t digest;
     uint64_t before;  /* the stored hash chain of entry from - 1 */
     uint64_t damaged; /* the first entry that differs from what was written; 0: none up to covered */

@@ -26,8 +26,9 @@ struct journal_view {
     enum raft_role role;
     uint64_t term, leader;
     uint64_t first, last, durable, commit, apply_to;
-    uint64_t lease_until_ns; /* CLOCK_BOOTTIME; UINT64_MAX: for ever (one member); 0: none */
-    uint32_t warnings;       /* a set of enum raft_warning */
+    /* The end of the leader lease, by CLOCK_BOOTTIME; 0: no lease; UINT64_MAX: it never ends (one member). */
+    uint64_t lease_until_ns;
+    uint32_t warnings; /* a set of enum raft_warning */
     uint32_t voters, members;
     bool disk_low;  /* the disk is nearly full: the master should refuse changes that only add data */
     bool disk_full; /* the disk is full: proposals should wait */
@@ -38,7 +39,8 @@ struct journal_app {
     void (*role)(void *arg);                     /* role, term or leader changed */
     void (*truncated)(void *arg, uint64_t from); /* the log's entries from this index on are gone */
     void (*progress)(void *arg); /* a field of struct journal_view other than role, term and leader has changed */
-    void (*read)(void *arg, uint64_t context, uint64_t index, int result); /* see struct raft_read */
+    /* Delivers the result of a linearizable read, which may be served once `index` is applied. */
+    void (*read)(void *arg, uint64_t context, uint64_t index, int result);
 };
 
 /* Callbacks to the snapshot transfer. They run on the loop within a step, so they must not call the driver. */
@@ -48,7 +50,7 @@ struct journal_snapshot_ops {
     /* Receiver: fetch this snapshot; respond with install or failed. */
     void (*offer)(void *arg, const struct raft_snapshot_offer *offer);
     void (*installed)(void *arg);              /* the write of journal_driver_install() is durable */
-    int (*status)(void *arg, struct buf *out); /* append ,"snapshots":{...} */
+    int (*status)(void *arg, struct buf *out); /* appends the member "snapshots" to the status JSON */
 };
 
 struct journal_driver_options {

@@ -44,9 +44,9 @@ struct journal_driver {
     bool attached, can_lead, reluctant, slow, log_full, compacting;
     uint32_t warned; /* the raft_warning bits that were logged */
 
-    struct pool writes;    /* struct journal_write */
+    struct pool writes;    /* allocates each struct journal_write */
     uint32_t writes_out;   /* writes that the log writer has not returned yet */
-    struct pool held_pool; /* struct held_send */
+    struct pool held_pool; /* allocates the messages in `held` (struct held_send) */
     struct list held;      /* messages that wait for a write, in the order of sending */
     struct figures figures;
 

@@ -23,7 +23,7 @@
 /* The purpose of a connection. Channels keep bulk data from delaying urgent messages. Numbers are on the wire. */
 enum peer_channel {
     PEER_CONTROL = 1,  /* every message of the core but APPEND: heartbeats, votes, responses */
-    PEER_ENTRIES = 2,  /* APPEND */
+    PEER_ENTRIES = 2,  /* the APPEND messages, which carry log entries */
     PEER_SNAPSHOT = 3, /* the files of a snapshot */
     PEER_IDENTIFY = 4, /* requests only the node's id, or a digest of its log; closed after the response */
 };

@@ -19,7 +19,7 @@ struct journal_ring {
     uint64_t count; /* records in the region; 0: empty, wherever head and tail are */
     uint64_t used, pinned;
 
-    uint64_t first, last; /* indexes in the table; empty when first > last */
+    uint64_t first, last; /* the range of log indexes in `table`; empty when first > last */
     struct journal_record *table[JOURNAL_RING_ENTRIES_MAX];
 };
 

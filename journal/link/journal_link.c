@@ -280,7 +280,7 @@ static void conn_frame(struct rpc_conn *c, const struct rpc_frame *f, void *user
     int r = p->kind == PEER_NEW      ? handle_first(p, f)
             : p->kind == PEER_HEALTH ? handle_healths(p, f)
             : l->master == p         ? handle_masters(l, f)
-                                     : 0; /* another master has displaced this one */
+                                     : 0; /* ignore the frame: another master has displaced its sender */
     if (r < 0) {
         log_warn(r, "%s sent a message that only others may send (%s): disconnecting", rpc_conn_peer(c),
                  message_name(f->header.type));
@@ -355,7 +355,7 @@ static void check_health(struct journal_link *l, uint64_t passed_ns)
     s->silent_ns += min(passed_ns, (uint64_t)POLL_GAP_MAX_NS);
     bool silent = s->silent_ns > l->options.silent_ms * NS_PER_MS;
     if (silent == s->silent || journal_driver_view(l->driver)->voters <= 1)
-        return; /* with one voter nobody could take over */
+        return; /* nothing has changed, or no other voter could take over the leadership */
     s->silent = silent;
     log_warn(0, silent ? "the master does not respond: handing over leadership" : "the master responds again");
     (void)link_notify_app(l);

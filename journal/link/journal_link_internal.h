@@ -63,7 +63,7 @@ struct link_session {
 
     /* Proposals that are accepted, but not in the log yet. */
     uint64_t next_sequence;
-    bool refused; /* proposals are refused until link_role_seen arrives */
+    bool refused; /* a proposal was refused, and so are all further ones until the master sends link_role_seen */
     struct journal_record *pending[LINK_CREDIT_ENTRIES];
     uint32_t pending_head, pending_count;
 

@@ -45,8 +45,8 @@ struct journal_peers;
 struct journal_peers_options {
     struct loop *loop;
     struct journal_self self; /* the field `address` need not be set */
-    const char *listen;       /* address without port */
-    uint16_t port;            /* 0: any */
+    const char *listen;       /* the address to listen on, without a port */
+    uint16_t port;            /* the port to listen on; 0: any free port */
     uint32_t election_ms;     /* a connection ends after twice this time without an acknowledgement, but at least 1 s */
 
     /* Takes a member's PEER_SNAPSHOT connection, and must set its ops. NULL: such connections are refused. */

@@ -175,7 +175,7 @@ static void on_hello(struct peer_in *in, const struct rpc_frame *f)
                                                 text_of(rpc_conn_peer(in->conn))});
     uint32_t later = journal_hello_later(&p->options.self, hello.cluster, hello.incarnation, hello.features);
     if (p->later && r != -CV_WRONG_CLUSTER) {
-        response.incarnation = p->later; /* pass on the incarnation that we learned */
+        response.incarnation = p->later; /* tell the peer of the cluster's later incarnation */
         journal_hello_refuse(&response, r = -CV_WRONG_INCARNATION,
                              "the cluster was founded again without this journal: it must rejoin as a new member");
     }
@@ -296,7 +296,7 @@ static void accepted(struct io_op *op, int result)
     if (p->stopping)
         peers_finish_stop(p);
     else if (result >= 0 || result == -ECONNABORTED || result == -EINTR)
-        peers_start_accept(p); /* otherwise the timer retries in a second */
+        peers_start_accept(p); /* accept the next connection; after other errors, the timer does so in a second */
 }
 
 void peers_start_accept(struct journal_peers *p)

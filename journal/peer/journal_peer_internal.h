@@ -29,7 +29,7 @@ struct peer_out {
     struct peer *peer;
     enum peer_channel channel;
     struct journal_dial dial;
-    struct rpc_conn *conn; /* NULL: none */
+    struct rpc_conn *conn; /* the established connection, or NULL */
     struct loop_timer retry;
     uint32_t failures;             /* failed attempts since the connection last worked */
     char reason[DIAL_REASON_SIZE]; /* why there is no connection */
@@ -40,7 +40,7 @@ struct peer_out {
 struct peer_in {
     struct list link; /* link in journal_peers.in */
     struct journal_peers *p;
-    struct peer *peer; /* NULL: no hello yet */
+    struct peer *peer; /* the peer at the other end; NULL until its hello arrives */
     enum peer_channel channel;
     struct rpc_conn *conn;
     uint64_t since_ns;

@@ -46,7 +46,7 @@ struct bulk *bulk_add(struct journal_snapshots *s, struct rpc_conn *conn, uint64
 {
     struct bulk *b = calloc(1, sizeof(*b));
     if (!b) {
-        rpc_conn_close(conn, -ENOMEM); /* the close goes to the callbacks that the connection already has */
+        rpc_conn_close(conn, -ENOMEM); /* the connection's previous callbacks are notified of the close */
         return NULL;
     }
     b->s = s;

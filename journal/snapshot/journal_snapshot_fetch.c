@@ -174,7 +174,7 @@ static void discard(struct journal_snapshots *s)
 {
     log_info("the log needs no snapshot any more");
     end(s);
-    snapshots_sweep(s); /* this also removes the fetched state */
+    snapshots_sweep(s); /* this cleanup also deletes the snapshot that was fetched */
 }
 
 static void switch_over(struct journal_snapshots *s)

@@ -104,7 +104,7 @@ struct piece {
     struct list link;
     uint32_t file, n;
     uint64_t offset;
-    uint8_t *p; /* free it with rpc_buffer_free() */
+    uint8_t *p; /* the n received bytes; free them with rpc_buffer_free() */
 };
 
 struct fetch {

@@ -205,7 +205,8 @@ static int install_conf(struct journal_store *s, const struct journal_install *i
     int r = put_conf(s, in->conf_index, in->conf, in->conf_size);
     if (r < 0 || !later)
         return r;
-    r = journal_state_add_conf(t, in->conf_index); /* appended here, and moved to the front below */
+    /* Append the configuration's index; the code below moves it to the front of the array. */
+    r = journal_state_add_conf(t, in->conf_index);
     if (r < 0)
         return r;
     memmove(t->confs + 1, t->confs, (t->conf_count - 1) * sizeof(t->confs[0]));

@@ -12,10 +12,10 @@
 
 /* One of the logs that journal_compare() compares, with its result. */
 struct journal_copy {
-    const struct journal_store *store; /* open, read only */
-    uint64_t same_to;                  /* this log equals the furthest one up to here; 0: no common entry is equal */
-    bool compared;                     /* the two logs overlap, so same_to is known */
-    bool diverged; /* the logs differ at an entry that both know as committed: one of them is wrong */
+    const struct journal_store *store; /* the log, opened read-only */
+    uint64_t same_to; /* the index up to which this log equals the most advanced log; 0: no common entry is equal */
+    bool compared;    /* the two logs overlap, so same_to is known */
+    bool diverged;    /* the logs differ at an entry that both know as committed: one of them is wrong */
 };
 
 /* Returns whether a is further than b: by incarnation, then by the term of the last entry, then by the last index

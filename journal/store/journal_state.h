@@ -20,7 +20,8 @@ struct journal_state {
     uint64_t commit; /* a hint: this index is known to be committed */
     /* The first retained index, and the term and hash chain of the entry before it. */
     uint64_t first, base_term, base_chain;
-    uint64_t last, last_term, last_chain; /* last == first - 1: no entries; then last_* are base_* */
+    /* The index, term and hash chain of the last entry. In an empty log, they are those of entry first - 1. */
+    uint64_t last, last_term, last_chain;
 
     /* The runs of equal terms in entries first..last, ascending; the first begins at or before `first`. */
     struct raft_run *runs;
@@ -28,7 +29,7 @@ struct journal_state {
     uint64_t *confs; /* indexes of the configurations kept, ascending */
     uint32_t conf_count, conf_capacity;
 
-    uint64_t snap_index; /* 0: the state was never installed from a snapshot */
+    uint64_t snap_index; /* the log index of the last installed snapshot; 0: none was ever installed */
     char snap_directory[256];
 
     uint32_t forced_incarnation; /* 0: force-new-cluster has never run on this log */

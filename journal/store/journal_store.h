@@ -46,9 +46,10 @@ struct journal_install {
 struct journal_unit {
     uint64_t term, vote;
     uint64_t commit;
-    uint64_t truncate_from; /* 0: nothing to remove */
+    uint64_t truncate_from; /* remove the entries from this index on; 0: remove none */
     const struct journal_install *install;
-    struct journal_entry *const *entries; /* consecutive, from last + 1 on; chain is filled in */
+    /* The entries to append, with consecutive indexes; the store sets their `chain`. */
+    struct journal_entry *const *entries;
     uint32_t count;
 };
 
@@ -56,7 +57,7 @@ struct journal_unit {
 
 struct journal_format {
     struct uuid cluster;
-    uint64_t node;        /* 0: a random one */
+    uint64_t node;        /* the new node's id; 0: choose a random one */
     uint32_t incarnation; /* the cluster's incarnation; 0 means 1 */
     /* The founding members, as raft_conf_encode() writes them. They become entry 1 of term 1, the same on all. NULL:
      * the node waits to be added. */
