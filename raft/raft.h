@@ -89,10 +89,11 @@ enum raft_entry_type {
 };
 
 struct raft_entry {
-    uint64_t term;       /* in a proposal, the core sets this */
-    const uint8_t *data; /* read by the core for CONF only, during the step; may be NULL for others */
-    uint32_t size;       /* bytes of data */
-    uint8_t type;        /* enum raft_entry_type */
+    uint64_t term; /* the entry's term; in a proposal, the core sets it */
+    /* The entry's payload. The core reads it only for RAFT_CONF, during the step; for other types it may be NULL. */
+    const uint8_t *data;
+    uint32_t size; /* bytes of data */
+    uint8_t type;  /* enum raft_entry_type */
 };
 
 /* ---- Configurations: who belongs to the cluster (4.1) ------------------------------------------------------------- */
@@ -201,7 +202,7 @@ int raft_message_decode(const uint8_t *p, size_t n, struct raft_entry *entries, 
 struct raft_options {
     uint64_t id;           /* this node's id; required */
     uint64_t seed;         /* for the jitter of election timeouts */
-    uint32_t heartbeat_ms; /* default 50 */
+    uint32_t heartbeat_ms; /* default 50. The time between a leader's heartbeats */
     /* Default 500. The least election timeout, T_min: a follower campaigns after one to two times this. */
     uint32_t election_ms;
     uint32_t drift_percent;        /* default 10. How much the rates of two machines' clocks may differ, for leases */
@@ -228,7 +229,7 @@ struct raft_run {
  * starts with term 0, everything empty, and conf_count 0. raft_new() copies it. */
 struct raft_restart {
     uint64_t now_ms;     /* the same clock as in inputs */
-    uint64_t term, vote; /* hard state; vote 0: none in this term */
+    uint64_t term, vote; /* the stored term, and the node that got our vote in it; vote 0: none */
     uint64_t first;      /* first index retained (1: nothing compacted) */
     uint64_t last;       /* last index; first - 1: none retained */
     uint64_t base_term;  /* term of entry first - 1; 0 when first is 1 */
@@ -288,7 +289,8 @@ struct raft_input {
          * seen the role change; -CV_BUSY too much is uncommitted or a transfer is under way; -EINVAL. */
         struct {
             uint64_t term;
-            struct raft_entry *entries; /* term is filled in; write.entries will point here */
+            /* The entries to append. The core sets their terms, and the output's write.entries points to them. */
+            struct raft_entry *entries;
             uint32_t count;
         } propose;
 
@@ -401,7 +403,7 @@ struct raft_send {
 
 struct raft_read {
     uint64_t context;
-    uint64_t index; /* serve when applied >= index */
+    uint64_t index; /* the read may be served once this log index is applied */
     int result;     /* 0, or -CV_NOT_LEADER: retry, at the new leader */
 };
 
@@ -447,7 +449,8 @@ struct raft_output {
     uint64_t compact_to; /* entries up to here may be deleted; the driver may keep some of them for peers that lag */
     uint32_t warnings;   /* enum raft_warning */
 
-    uint64_t proposed_first; /* PROPOSE, CONF: index of the first entry; 0 otherwise */
+    /* The index of the first entry that this step's proposal or configuration change has appended; otherwise 0. */
+    uint64_t proposed_first;
 
     const struct raft_read *reads;
     uint32_t read_count;
@@ -485,7 +488,8 @@ struct raft_peer_status {
     uint64_t flushed;         /* the index that the peer's application has flushed */
     uint64_t last_contact_ms; /* when the peer last responded in this term; 0: never */
     uint64_t snapshot_index;  /* in state SNAPSHOT: the offered index; 0 while none is ready */
-    uint64_t disk_wait_ms;    /* as raft_status.disk_wait_ms, measured by the peer's responses to heartbeats */
+    /* The longest recent wait of a write for the peer's disk, measured by its responses to heartbeats. */
+    uint64_t disk_wait_ms;
     bool can_lead, caught_up;
 };
 

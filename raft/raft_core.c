@@ -357,7 +357,7 @@ static int on_message(struct raft *r, const struct raft_message *m)
     default: break;
     }
     switch (m->type) {
-    case RAFT_MSG_PREVOTE_REPLY: break; /* a refusal, which only gave us the sender's term */
+    case RAFT_MSG_PREVOTE_REPLY: break; /* a refused pre-vote needs no action beyond the check of its term above */
     case RAFT_MSG_VOTE: raft_on_vote(r, m); break;
     case RAFT_MSG_VOTE_REPLY: raft_on_vote_reply(r, m); break;
     case RAFT_MSG_APPEND: raft_on_append(r, m); break;

@@ -119,7 +119,7 @@ void raft_election_tick(struct raft *r)
     const struct raft_member *self = raft_self(r);
     bool alone = raft_is_voter(r) && raft_conf_voters(conf) == 1;
     if (alone && r->role == RAFT_CANDIDATE)
-        return; /* our vote is on its way to the disk */
+        return; /* the single voter is elected as soon as its own vote is on disk */
     if (!alone && r->now_ms < r->election_ms)
         return;
     if (!alone && !(self && self->journal_only) && (!r->can_lead || r->reluctant || r->slow) && !r->waited_extra) {

@@ -46,7 +46,8 @@ uint64_t raft_round_confirmed(const struct raft *r)
         if (!raft_votes(&conf->members[i]))
             continue;
         const struct raft_peer *p = peer_of(r, conf->members[i].id);
-        uint64_t round = p ? p->acked_round : r->round; /* the only voter that is no peer is this node */
+        /* A voter without a peer is this node, which has its own latest round. */
+        uint64_t round = p ? p->acked_round : r->round;
         uint32_t at = n++;
         for (; at > 0 && rounds[at - 1] < round; at--)
             rounds[at] = rounds[at - 1];

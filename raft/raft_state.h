@@ -39,7 +39,7 @@ enum {
 
 /* What the core knows of the log: not the entries, but their terms and how much is on disk. */
 struct raft_log {
-    uint64_t first, last; /* last == first - 1: nothing retained */
+    uint64_t first, last; /* the indexes of the first and last retained entries; last == first - 1: there are none */
     uint64_t base_term;   /* the term of entry first - 1 */
     uint64_t durable;     /* the disk has the log up to here */
     uint64_t loaded;      /* the last entry that was on disk at the start and is still in the log */
@@ -113,7 +113,7 @@ struct raft_disk {
 enum raft_wait_for {
     RAFT_WAIT_FOR_NONE, /* the message promises nothing about our disk: a leader's entries, heartbeats and requests */
     RAFT_WAIT_FOR_TERM, /* wait for the write of the term, so that no message carries a term that a crash can undo */
-    RAFT_WAIT_FOR_ALL,  /* wait for the newest write */
+    RAFT_WAIT_FOR_ALL,  /* the message waits until all writes that are queued so far are durable */
 };
 
 struct raft {
@@ -161,7 +161,7 @@ struct raft {
     uint64_t applied, flushed;
     bool can_lead, reluctant, slow, log_full;
     uint64_t floor; /* no master needs the log up to here, so members without a master may compact so far */
-    uint64_t receiving_index, receiving_term; /* a snapshot is being fetched; 0 none */
+    uint64_t receiving_index, receiving_term; /* the index and term of the snapshot being fetched; 0: none */
     bool left_behind;
 
     /* The following fields collect the output for the end of the step. */
