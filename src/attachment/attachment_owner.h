@@ -9,7 +9,8 @@
 #include "base/text.h"
 
 struct attachment_owner {
-    bool has_uid, has_gid, has_umask; /* false: the store's value or the default applies */
+    /* Whether the attachment sets uid, gid and umask; if not, the store's value or the default applies. */
+    bool has_uid, has_gid, has_umask;
     uint32_t uid, gid, umask;
     uint32_t file_mode, dir_mode; /* used where the store has no mode; 0: not given */
 };

@@ -20,7 +20,7 @@ enum special_name_kind {
 
 struct special_name {
     enum special_name_kind kind;
-    const char *pattern; /* NULL after the last row */
+    const char *pattern; /* the pattern of file names; NULL marks the end of the table */
 };
 
 extern const struct special_name special_names[];

@@ -147,7 +147,7 @@ bool store_aliases_are_valid(struct text value)
 struct service {
     struct text endpoint;
     const struct cloud *cloud;  /* NULL: an unknown cloud, or the endpoint itself names a bucket or access point */
-    struct text realm, account; /* empty: not known */
+    struct text realm, account; /* the service's realm (see above) and account; empty: not known */
     bool is_any;                /* a job has named no endpoint, so any service matches */
 };
 

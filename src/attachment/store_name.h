@@ -11,7 +11,7 @@ struct store_name {
     struct text bucket;         /* the bucket, the container, or the list of hosts */
     struct text key;            /* the path in the bucket, without trailing slashes */
     struct text account;        /* the account at Azure or R2; empty: not known */
-    struct text endpoint;       /* empty: the scheme's default cloud */
+    struct text endpoint;       /* the service's endpoint; empty: that of the scheme's default cloud */
     struct text host;           /* the service's host, if a URL of Azure or OSS names it */
     struct text domain;         /* Azure's domain, from a connection string. The endpoint takes precedence */
     struct text region;         /* Amazon's region, because its partitions have separate bucket namespaces */

@@ -41,7 +41,7 @@ struct attachment_cache {
     uint8_t tiers;         /* the set of allowed tiers, one bit each */
     uint8_t share_percent; /* the part of each volume that the attachment may fill */
     uint64_t ttl_ms;
-    uint64_t evict_bytes; /* the parameter evict, which only scratch space has */
+    uint64_t evict_bytes; /* the size limit that scratch space keeps by deleting old files; 0: none */
 };
 
 /* Applies one of the parameters tier, cache_share, ttl and evict, and returns 1. Returns 0 for any other name. An empty
