@@ -22,7 +22,7 @@
 #define FILES_BYTES (SOURCES_MAX * sizeof(struct auth_file))
 
 struct source {
-    char *path; /* NULL: the keys were given as text */
+    char *path; /* the key file; NULL: the keys were given as text */
     int error;  /* the result of the last attempt to read the key file */
     struct auth_file *file;
 };

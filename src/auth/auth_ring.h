@@ -28,7 +28,7 @@ struct ssl_st;
 struct auth_ring_options {
     const struct config *config; /* supplies the section "cluster"; NULL: all defaults */
     const char *config_path;     /* the configuration file; NULL: the path of the installed one */
-    const char *key, *key_file;  /* a client's options; may be NULL */
+    const char *key, *key_file;  /* the key, or the key file, that a client's options name; may be NULL */
     const char *local_dir;       /* the directory of a `cv local up` cluster, whose key is tried too; may be NULL */
     const char *data_dir;        /* the daemon's data directory; NULL: this program is a client */
 };
