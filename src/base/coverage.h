@@ -12,7 +12,7 @@
 struct coverage {
     _Atomic uint64_t cells[COVERAGE_CELLS / 64];
     _Atomic uint64_t first, bytes; /* the offset and length of the longest range that was read without a gap */
-    _Atomic uint64_t total;        /* bytes of all cells that count as read */
+    _Atomic uint64_t total;        /* the estimate of how many of the file's bytes were read */
     _Atomic bool closed_gap;       /* a read has ended right before a cell that was read earlier */
 };
 

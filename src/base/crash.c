@@ -90,6 +90,6 @@ void crash_dump_no_memory(void)
     if (fd < 0)
         return;
     ssize_t n = write(fd, "0", 1);
-    (void)n; /* a failure is harmless: our systemd units allow no core dumps at all */
+    (void)n; /* ignore a failure to set the filter, since our systemd units allow no core dumps at all */
     close(fd);
 }

@@ -16,13 +16,14 @@ enum descriptor_use {
     DESCRIPTORS_PASSED_FILES, /* cache files that a local worker has passed. Beyond the share, a client reads by message */
     DESCRIPTORS_STORE_REQUESTS, /* running requests to stores. Beyond the share, requests wait */
     DESCRIPTORS_STORE_IDLE,     /* connections to stores that wait for a request */
-    DESCRIPTORS_WORKERS,        /* connections to workers: see rpc_client_options.pooled */
+    DESCRIPTORS_WORKERS,        /* a client's pooled connections to workers (rpc_client_options.pooled) */
     DESCRIPTORS_ACCEPTED, /* connections of clients. Masters and workers refuse further ones, and the gateway lets them wait */
     DESCRIPTORS_USES
 };
 
 enum descriptor_program {
-    DESCRIPTORS_OF_LIBRARY, /* the default, until a program calls descriptors_raise_limit() */
+    /* A program that embeds the library; the default until descriptors_raise_limit() is called. */
+    DESCRIPTORS_OF_LIBRARY,
     DESCRIPTORS_OF_CV,
     DESCRIPTORS_OF_MOUNT,
     DESCRIPTORS_OF_GATEWAY,

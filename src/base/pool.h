@@ -12,9 +12,10 @@ struct pool {
     size_t object_size;    /* rounded up to pointer alignment */
     uint32_t slab_objects; /* objects per slab */
     uint64_t limit, used;  /* counts of objects; limit 0: unlimited */
-    void *free_list;       /* linked through the first word of each free object */
-    void *slabs;           /* linked through the first word of each slab; sanitizer builds: objects in use */
-    char *fresh;           /* the next object of the newest slab that was never used */
+    void *free_list;       /* the list of free objects, linked through their first words */
+    /* The list of slabs, linked through their first words. In sanitizer builds, it lists the objects in use. */
+    void *slabs;
+    char *fresh; /* the next object of the newest slab that was never used */
     uint32_t fresh_left;
     uint64_t slab_count;
 };

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 
 struct rate {
-    double bytes; /* the level of the bucket at the time at_ns */
+    double bytes; /* the bytes in the leaky bucket at the time at_ns */
     uint64_t at_ns;
 };
 

@@ -40,9 +40,9 @@ static inline void hops_note(struct hops *h, enum hop hop, uint64_t now_ns)
 /* The caller and the target of an operation. Zero and empty mean "unknown". */
 struct slow_subject {
     uint64_t inode;
-    char name[256]; /* the target's name below `inode` */
+    char name[256]; /* the name of the operation's target in the directory `inode` */
     char program[SLOW_PROGRAM_SIZE];
-    uint64_t user; /* the uid + 1 */
+    uint64_t user; /* the caller's uid plus 1, so that 0 means unknown */
     uint64_t worker;
     bool queried_store;
 };
