@@ -42,7 +42,7 @@ struct daemon;
 struct daemon_program {
     const char *name;                             /* "cv-worker" */
     const char *summary;                          /* one line for --help */
-    const struct option_section *const *sections; /* all of curvine.yaml */
+    const struct option_section *const *sections; /* all sections of curvine.yaml, including those of other programs */
     const struct option_section *const *own;      /* the sections that this daemon reads, NULL-terminated; for --help */
     const char *arguments; /* the arguments after the options, for --help: "PATH MOUNTPOINT"; NULL: none are allowed */
     /* Returns the daemon's commands, as lines for --help and the manual page; may be NULL. */

@@ -14,8 +14,8 @@
 #include "conf/config.h"
 
 struct data_dir {
-    const char *section; /* "journal" */
-    const char *program; /* "cv-journal" */
+    const char *section; /* the directory's section of the configuration, such as "journal" */
+    const char *program; /* the daemon that uses the directory, such as "cv-journal" */
     char path[4096];
     bool host; /* a directory of the system-wide installation: a default, or named in /etc/curvine */
 };

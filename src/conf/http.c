@@ -55,7 +55,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     const struct http *h = arg;
     static char body_bytes[HTTP_REQUEST_MAX + 1]; /* *request points into this array, to count the bytes of the body */
     if (!*request) {
-        *request = body_bytes; /* first call: the headers are known */
+        *request = body_bytes; /* libmicrohttpd's first call brings only the headers: mark the request as begun */
         return MHD_YES;
     }
     if (*upload_size > (size_t)(body_bytes + HTTP_REQUEST_MAX - (char *)*request))
