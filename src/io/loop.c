@@ -271,7 +271,7 @@ int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg)
     pthread_mutex_init(&c.lock, NULL);
     pthread_cond_init(&c.finished, NULL);
     loop_post(loop, &c.job);
-    wake(loop); /* wake explicitly, since a post after loop_help_begin() does not */
+    wake(loop); /* after loop_help_begin(), loop_post() does not wake the loop, so wake it here */
     pthread_mutex_lock(&c.lock);
     while (!c.done)
         pthread_cond_wait(&c.finished, &c.lock);

@@ -193,7 +193,7 @@ struct io_op {
     int fd, result;
     uint8_t kind, state;
     bool cancelled;
-    uint32_t arg; /* events, or the flags of a message */
+    uint32_t arg; /* a poll's events, a message's flags, or with epoll whether a connect has begun */
     union {
         struct {
             void *p; /* buffer, iovec, msghdr, address or argument */

@@ -109,7 +109,8 @@ static int fd_register(struct loop_epoll *e, int fd, struct fd_state *f, bool fo
 static void fd_unregister(struct loop_epoll *e, int fd, struct fd_state *f)
 {
     LOOP_COUNT(&e->loop, enters, 1);
-    epoll_ctl(e->epoll_fd, EPOLL_CTL_DEL, fd, NULL); /* EBADF, ENOENT: its owner closed it already */
+    /* Errors are ignored: EBADF and ENOENT mean that the descriptor's owner has already closed it. */
+    epoll_ctl(e->epoll_fd, EPOLL_CTL_DEL, fd, NULL);
     f->generation++;
     f->registered = f->foreign = f->ended = false;
     f->readable = f->writable = true;

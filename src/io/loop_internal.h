@@ -64,7 +64,7 @@ struct loop_vtable {
 struct loop_health {
     struct list link;
     struct loop_job job;
-    _Atomic(uint64_t) requested_ns; /* any thread, atomic: when the job was posted; 0: it has run */
+    _Atomic(uint64_t) requested_ns; /* when the health check's job was posted to the loop; 0: it has run. Any thread */
     _Atomic(clockid_t) clock;       /* any thread, atomic: the CPU clock of the loop's thread; 0: not known yet */
     _Atomic(uint64_t) helped_ns;    /* atomic: the time for which other threads have run the loop in loop_help() */
 };

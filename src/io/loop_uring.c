@@ -128,7 +128,7 @@ static void arm_wake(struct loop_uring *u)
 {
     struct io_uring_sqe *sqe = get_sqe(u);
     if (!sqe)
-        return; /* uring_wait() then sleeps briefly, and tries again */
+        return; /* the submission queue is full: uring_wait() sleeps briefly, and tries again */
     io_uring_prep_poll_multishot(sqe, u->loop.wake_fd, POLLIN);
     io_uring_sqe_set_data64(sqe, LOOP_WAKE_MARK);
     u->wake_armed = true;
