@@ -94,7 +94,8 @@ static int store_notes(struct drive *d)
         const struct text page = {(char *)d->notes.p, (uint32_t)d->notes.n - rest.bytes};
         int r = store_record(d, &d->record->job, JOB_PAGE_NOTES + d->first_note / JOB_PAGE_NOTE_COUNT, page);
         if (r < 0)
-            return r == -CV_TABLE_FULL ? 0 : r; /* the counters are right even if the notes are lost */
+            /* A full table loses only the job's notes, not its counters, so the job goes on. */
+            return r == -CV_TABLE_FULL ? 0 : r;
         d->now.job.notes = d->first_note + count;
         if (count == JOB_PAGE_NOTE_COUNT) {
             memmove(d->notes.p, rest.p, rest.bytes);

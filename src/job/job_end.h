@@ -33,7 +33,7 @@ struct ufs_watch *job_watch_init(struct job_watch *w, const struct job_end *e);
 struct job_entry {
     enum ufs_type type;
     struct ufs_identity identity; /* for a file of the namespace, identity.mtime_ns holds the content's version */
-    uint64_t inode;               /* 0 in a store */
+    uint64_t inode;               /* the inode in the namespace; 0 for an entry of a store */
     uint64_t mtime_ns;
     uint32_t mode, uid, gid; /* mode 0: not known */
     struct ufs_metadata metadata;

@@ -29,7 +29,7 @@
 struct part {
     struct block_place place;
     uint32_t begin, end;
-    uint64_t worker; /* the worker that must get the block; 0: its owner, or a replica */
+    uint64_t worker; /* the worker that must get the block; 0: the block's owner, or one of its replicas */
     bool counts;     /* the part's bytes count towards the file's progress */
     /* The error of the first attempt, which load_group() made at requested_ms. 0: there was no such attempt, or it is
      * ignored because the worker was lost or had no space. */

@@ -44,14 +44,18 @@ struct job_pass {
     /* Slots limit how many blocks a load fetches at once (job_load.c). */
     pthread_cond_t slot_free;
     unsigned slots_open, slots_used, slots_good;
-    unsigned large_slots;        /* how many more large blocks may be fetched at once */
-    uint64_t pin_space;          /* bytes that may still be pinned */
-    bool of_team;                /* the job's key is confined to a subtree, as a team's key is */
-    uint64_t members, evictions; /* job_cache_state when the pass first began; 0: not known yet */
+    unsigned large_slots; /* how many more large blocks may be fetched at once */
+    uint64_t pin_space;   /* bytes that may still be pinned */
+    bool of_team;         /* the job's key is confined to a subtree, as a team's key is */
+    /* A hash of the workers, and the sum of their evicted bytes, when the pass first began; 0: not known yet. A change
+     * in either means that the cache may have lost blocks. */
+    uint64_t members, evictions;
 
     /* Only the walker uses these (job_pin.c). */
-    bool pin_space_is_estimate;  /* pin_space counts all pins of the cluster as the team's own */
-    uint64_t pin_space_unlisted; /* the part of that estimate which the listed files cannot need */
+    bool pin_space_is_estimate; /* pin_space is a lower bound, which counts all pins as the job's subtree's */
+    /* The estimated pin_space minus the bytes of the files listed so far; when it runs out, pin_space is computed
+     * exactly. */
+    uint64_t pin_space_unlisted;
 
     pthread_mutex_t layouts_mutex; /* guards the layouts, also while a page is fetched */
     struct layouts *layouts;
@@ -82,7 +86,7 @@ void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_j
 struct job_listed {
     uint32_t number;
     char path[JOB_PATH_SIZE];
-    const char *after; /* where to resume below this path, or "" */
+    const char *after; /* the name below `path` after which an interrupted walk resumes, or "" */
     struct job_found {
         int error;
         char why[JOB_WHY_SIZE];
@@ -104,7 +108,8 @@ int job_listed_walk(void *pass);
 /* --- job_layouts.c -------------------------------------------------------------------------------------------------------------- */
 
 struct job_layout {
-    uint64_t size, base_version; /* base_version is 0 if the layout is not known */
+    /* The file's size, and the version of its object; base_version is 0 if the layout is not known. */
+    uint64_t size, base_version;
     uint32_t attachment;
     uint8_t block_shift;
 };

@@ -20,14 +20,15 @@ struct job_run;
 
 struct job_item {
     uint32_t path_number; /* the index in the job's list of paths */
-    const char *listed;   /* the end of `path`, from the path that the user gave on */
+    const char *listed;   /* the suffix of `path` that begins with the path that the user gave */
     const char *below;    /* the part of `path` below the path that the user gave; may be "" */
     uint64_t inode;
-    bool in_catalog; /* job_layouts_find() may have the file's layout */
-    bool is_file;    /* the item counts in the total of files */
-    uint64_t bytes;  /* the item's bytes in the job's total; after job_run_add() only job_run_resize() changes it */
-    uint32_t parts;  /* the number of calls of steps->part(); set by steps->begin() */
-    void *data;      /* private data of the job's steps; freed with free() */
+    /* The file is loaded from a read-only tree, so job_layouts_find() may get its layout from a catalog. */
+    bool in_catalog;
+    bool is_file;   /* the item counts in the total of files */
+    uint64_t bytes; /* the item's bytes in the job's total; after job_run_add() only job_run_resize() changes it */
+    uint32_t parts; /* the number of calls of steps->part(); set by steps->begin() */
+    void *data;     /* private data of the job's steps; freed with free() */
 
     /* The fields below are private to job_run.c. */
     struct list link, queue;

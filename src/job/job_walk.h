@@ -24,7 +24,8 @@ struct job_walk {
     const char *after;
     struct tree_walker tree; /* the state of a walk of the namespace */
     int found;               /* the result of the tree walker's last step, for job_walk_next() */
-    char prefix[JOB_PATH_SIZE], start[JOB_PATH_SIZE]; /* the state of a walk of a store */
+    /* In a walk of a store: the key prefix that is listed, and the key after which the listing begins. */
+    char prefix[JOB_PATH_SIZE], start[JOB_PATH_SIZE];
     struct ufs_cursor cursor;
     struct buf page;
     size_t page_at;
