@@ -47,7 +47,7 @@ struct lock_waiter {
     struct locker *locker;
     struct rec_lock lock;
     uint64_t waiter_id;
-    uint64_t woken;                /* locker.wakes when it was woken; 0: it still sleeps */
+    uint64_t woken;                /* the sequence number (locker.wakes) of this waiter's wake-up; 0: it still sleeps */
     uint64_t search;               /* the last deadlock search that reached this waiter */
     struct lock_waiter *unvisited; /* the next waiter that the deadlock search must visit */
 };
