@@ -32,7 +32,8 @@ enum {
 struct manifest_file {
     char name[MANIFEST_NAME_MAX + 1];
     uint64_t size;
-    uint64_t hash;  /* XXH64 of each chunk, seeded with that of the chunk before; 0: an empty file */
+    /* The file's hash: a chain of XXH64 over its chunks, each seeded with the previous result; 0: an empty file. */
+    uint64_t hash;
     uint32_t *crcs; /* the CRC32C of each chunk; owned by the manifest */
 };
 
