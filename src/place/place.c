@@ -15,9 +15,9 @@ static uint64_t minus_log2(uint64_t h)
         return 64ull << LOG_BITS;
     unsigned top = 63 - (unsigned)__builtin_clzll(h);
     uint64_t log = (uint64_t)top << LOG_BITS;
-    uint64_t x = h << (63 - top); /* in [1, 2), 63 bits after the point */
+    uint64_t x = h << (63 - top); /* h scaled into [1, 2), in fixed point with 63 fractional bits */
     for (int bit = LOG_BITS - 1; bit >= 0; bit--) {
-        unsigned __int128 square = (unsigned __int128)x * x; /* in [1, 4), 126 bits after the point */
+        unsigned __int128 square = (unsigned __int128)x * x; /* in [1, 4), with 126 fractional bits */
         bool two = square >> 127;
         x = (uint64_t)(square >> (two ? 64 : 63));
         log |= (uint64_t)two << bit;
