@@ -11,7 +11,7 @@
 
 struct heat {
     uint64_t inode;              /* 0: a free slot */
-    uint64_t read, write, fetch; /* bytes */
+    uint64_t read, write, fetch; /* the bytes that were read, written, and fetched from a store */
     uint64_t meta;               /* requests to the master */
     uint64_t rank;
 };
