@@ -16,7 +16,7 @@ void rocks_table_set(rocksdb_options_t *o, rocksdb_cache_t *cache);
 enum rocks_tier {
     ROCKS_ALL = 0,
     ROCKS_MEMORY = 1,    /* never waits for the disk, but fails with an error that rocks_error() maps to -EAGAIN */
-    ROCKS_PERSISTED = 2, /* files only, no memtable */
+    ROCKS_PERSISTED = 2, /* reads only the database's files, not its memtables */
 };
 
 rocksdb_readoptions_t *rocks_read_options_new(enum rocks_tier tier);
