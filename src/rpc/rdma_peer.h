@@ -19,7 +19,8 @@ struct rdma_peer *rdma_peer_free(struct rdma_peer *p);
 struct rdma_transfer {
     struct rec_rdma_window window;
     struct rdma_slot *slot;
-    void (*done)(void *arg, int result); /* runs once, later. -EAGAIN: the client's buffer is untouched */
+    /* Reports the transfer's result, once and asynchronously. -EAGAIN: the client's buffer is untouched. */
+    void (*done)(void *arg, int result);
     void *arg;
     struct buf response; /* the response's body, while the data is transferred */
     uint64_t index;

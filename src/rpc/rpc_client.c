@@ -104,7 +104,9 @@ static void close_if_idle(struct rpc_client *c)
 {
     const uint64_t now = loop_now(c->loop);
     if (c->options.is_needed && c->options.is_needed(c->options.user))
-        return release_descriptor(c); /* leave the budget, or such connections could block all others */
+        /* A needed connection stays open, but no longer counts against the descriptors' budget, or such connections
+         * could block all others. */
+        return release_descriptor(c);
     if (!list_empty(&c->sent) || now < c->last_contact_ns + descriptors_idle_ns(idle_space()))
         return loop_timer_start(c->loop, &c->timer, now + descriptors_idle_ns(0));
     c->state = CLIENT_CLOSING_IDLE;
@@ -571,7 +573,8 @@ static uint8_t *on_place(struct rpc_conn *conn, const struct frame_header *heade
         return NULL;
     call->pinned->call = call;
     *ret = &call->pinned->release;
-    rdma_slot_give_back(take(c->places[i].slot)); /* the server has chosen TCP; a cancellation would drop this frame */
+    /* The server has responded by TCP, so free the RDMA slot now; a cancellation would drop this frame. */
+    rdma_slot_give_back(take(c->places[i].slot));
     return call->pinned->into;
 }
 
@@ -626,7 +629,8 @@ static void attempt_failed(struct rpc_client *c, int error)
     bool refused = error == -CV_WRONG_CLUSTER || error == -CV_WRONG_INCARNATION || rpc_hello_is_refusal(error);
     fail_all(c, &c->waiting, refused ? error : -CV_UNREACHABLE);
     fail_all(c, &c->sent, -CV_CLOSED);
-    free_when_quiet(c); /* last, because the callbacks above may have made calls, which fail in separate jobs */
+    /* This comes last, because the callbacks above may have made new calls, which fail in separate jobs. */
+    free_when_quiet(c);
 }
 
 static void on_closed(struct rpc_conn *conn, int reason, void *user)

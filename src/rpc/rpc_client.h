@@ -17,11 +17,13 @@ struct rpc_client;
 /* The caller's memory that a call reads or writes without a copy. It must stay valid until done() runs, even if the
  * call fails. */
 struct rpc_pinned_buffers {
-    uint8_t *into;   /* receives the response's data. NULL: rpc_client_call_body() sends its data without a copy */
+    /* Receives the response's data. NULL: the call pins the request's data instead, which rpc_client_call_body() sends
+     * without a copy. */
+    uint8_t *into;
     uint32_t into_n; /* the size of `into`; a larger response gives -CV_BAD_MESSAGE */
 
     /* The fields below are private. */
-    struct rpc_call *call; /* set while the connection uses the memory */
+    struct rpc_call *call; /* the call, while its connection uses the pinned memory */
     struct rpc_release release;
     const void *data;
 };

@@ -98,8 +98,9 @@ void rpc_conn_set_ops(struct rpc_conn *c, const struct rpc_conn_ops *ops, void *
  * (rpc_handshake.h). */
 struct rpc_guard {
     void (*frame)(struct rpc_guard *g, const struct rpc_frame *f);
-    void (*secured)(struct rpc_guard *g, const uint8_t *binding); /* TLS is up: see rpc_tls_binding() */
-    void (*end)(struct rpc_guard *g, int reason);                 /* runs after the owner's closed() */
+    /* Called after the TLS handshake, with the channel binding (rpc_tls_binding()). */
+    void (*secured)(struct rpc_guard *g, const uint8_t *binding);
+    void (*end)(struct rpc_guard *g, int reason); /* runs after the owner's closed() */
 };
 
 /* Installs a guard. It gets all frames until its frame() hands one to the owner with rpc_conn_pass(). */
@@ -122,7 +123,8 @@ bool rpc_conn_has_tls(const struct rpc_conn *c);
 
 /* Returns the credentials of a unix socket's peer. Errors: -ENOTSUP. */
 int rpc_conn_credentials(const struct rpc_conn *c, struct net_credentials *ret);
-int rpc_conn_groups(const struct rpc_conn *c, gid_t *groups, unsigned limit); /* as net_groups() */
+/* Gets the supplementary groups of a unix socket's peer, and returns how many. Errors: those of net_groups(). */
+int rpc_conn_groups(const struct rpc_conn *c, gid_t *groups, unsigned limit);
 
 /* Returns the bytes that were received and not yet given to frame(). */
 uint32_t rpc_conn_unread(const struct rpc_conn *c);

@@ -73,7 +73,9 @@ struct rpc_conn {
         uint32_t n, filled; /* n is 0 if no frame is being received in place */
         struct rpc_release *release;
     } sink;
-    bool expects_sink; /* the last frame used `sink`, so read little ahead: the next one's data would need a copy */
+    /* The last frame's data was received directly into the caller's memory (`sink`). So read few bytes ahead, or the
+     * next frame's data would need a copy. */
+    bool expects_sink;
 
     struct fd_set_in *fd_sets; /* received descriptors: a queue of FD_SETS_MAX sets, only with receive_fds */
     unsigned fd_first, fd_set_count;
@@ -84,7 +86,7 @@ struct rpc_conn {
     struct list queue;    /* segments to send */
     struct list recalled; /* segments that rpc_conn_recall() has replaced, but the send in flight may still read */
     uint64_t queued;      /* the bytes in the send queue */
-    uint64_t *sum;        /* the shared total of rpc_conn_count_queued() */
+    uint64_t *sum;        /* a total of queued bytes that several connections share; may be NULL */
     struct segment *spare[SPARE_MAX];
     unsigned spare_count;
     struct loop_hook flush;

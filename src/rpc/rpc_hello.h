@@ -20,8 +20,8 @@ struct auth_ring;
 struct rpc_self {
     enum rpc_role role;
     uint64_t node;          /* the node's id; 0: none */
-    uint8_t cluster[16];    /* all zero: not known (yet), fits every cluster */
-    uint32_t incarnation;   /* 0: not known */
+    uint8_t cluster[16];    /* the cluster's id; all zero: not known yet, which matches every cluster */
+    uint32_t incarnation;   /* the cluster's incarnation; 0: not known */
     const char *program;    /* "cv-master 0.3.0" */
     struct auth_ring *ring; /* this end's keys; NULL: auth_process_ring() */
 };

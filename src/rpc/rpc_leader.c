@@ -48,8 +48,8 @@ struct rpc_leader {
     struct master_link seats[RPC_LEADER_MAX];
     unsigned count, open;
     enum state state;
-    struct master_link *current; /* KNOWN: the leader. SEARCHING: the last leader, or NULL */
-    struct loop_timer timer;     /* SEARCHING: repeats the query. KNOWN: checks for silence */
+    struct master_link *current; /* the leader; in state SEARCHING, the previous leader or NULL */
+    struct loop_timer timer;     /* repeats the query in state SEARCHING; checks for a silent leader in state KNOWN */
     uint64_t since_ns;           /* when the current state began */
     uint32_t again_ms;
     uint64_t term;                 /* the latest term that any master has named */
@@ -420,7 +420,8 @@ void rpc_leader_close(struct rpc_leader *l, void (*closed)(void *arg), void *arg
     l->closed = closed;
     l->closed_arg = arg;
     loop_timer_stop(l->loop, &l->timer);
-    l->open = l->count + 1; /* the extra count is this function's, in case there is no client */
+    /* One count for each client, and one for this function, so that the close also completes without clients. */
+    l->open = l->count + 1;
     for (unsigned i = 0; i < l->count; i++)
         rpc_client_close(l->seats[i].client, on_closed, l);
     on_closed(l);

@@ -50,7 +50,7 @@ struct rpc_request {
 
 struct rpc_server_options {
     struct rpc_self self;
-    uint32_t connections_max;                    /* 0: 10,000 */
+    uint32_t connections_max;                    /* the most connections at once; 0: 10,000 */
     const _Atomic uint32_t *connections_dynamic; /* connections_max as a dynamic option; NULL: none */
     uint32_t in_flight_max;                      /* the most requests in flight on one connection; 0: 4096 */
     uint32_t hello_ms;                           /* the time that a new connection has to send HELLO; 0: 5000 */
@@ -99,8 +99,8 @@ void rpc_server_stop(struct rpc_server *s, uint32_t grace_ms, void (*stopped)(vo
 /* Frees the server, after stopped() has run. s may be NULL. */
 struct rpc_server *rpc_server_free(struct rpc_server *s);
 
-uint32_t rpc_server_connections(const struct rpc_server *s); /* any thread, approximate */
-uint32_t rpc_server_in_flight(const struct rpc_server *s);   /* any thread, approximate */
+uint32_t rpc_server_connections(const struct rpc_server *s); /* an approximate count; any thread may call this */
+uint32_t rpc_server_in_flight(const struct rpc_server *s);   /* an approximate count; any thread may call this */
 
 /* Stops counting q towards its client's limit of requests in progress. Call this on the loop when q waits for a store
  * or for another client. At the limit the server stops reading the connection, and would miss the message that ends the

@@ -61,7 +61,8 @@ struct rpc_peer {
     struct loop_timer held;  /* runs while the connection is paused because its client is over its limits */
     /* Links the peer into share->line, the wait for a later iteration. Only the first one's timer runs. */
     struct list in_line;
-    uint64_t iteration;   /* the loop's iteration in which the peer may continue */
+    /* The loop iteration, identified by its time, in which this connection need not yield to other clients. */
+    uint64_t iteration;
     uint32_t frame_bytes; /* the size of the frame after which the peer was queued in share->line */
     uint32_t in_flight;
     uint32_t parked; /* requests in flight that rpc_request_park() has exempted from the limit */
