@@ -18,9 +18,9 @@ struct check_in_options {
     uint64_t id;      /* the id of a worker or a journal */
     uint32_t pid;     /* the pid by which users know the daemon; 0: this process's */
     uint32_t feature_level;
-    struct uuid cluster; /* all zero: not known */
+    struct uuid cluster; /* the cluster's id; all zero: not known */
     const char *run_dir; /* while cluster.masters is not set, the master whose socket is here is used; may be NULL */
-    struct settings *settings; /* NULL: a struct settings without callbacks is used */
+    struct settings *settings; /* receives the cluster's settings; NULL: an internal struct without callbacks does */
     /* Returns when a second certificate of the daemon expires, if that is soon, like auth_ring_certificate_due(). May
      * be NULL. */
     uint64_t (*certificate_due)(void *arg);
