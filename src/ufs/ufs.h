@@ -61,7 +61,8 @@ struct ufs_entry {
     uint32_t mode, uid, gid; /* permission bits and owners; mode 0: the store has none */
     /* A symlink's target; "": the link leads out of the store. Borrowed while the callback runs. */
     struct text target;
-    struct text xattrs;             /* with op->attributes: base/xattr_list.h. Borrowed like target */
+    /* The extended attributes (base/xattr_list.h), if op->attributes is set. Borrowed like target. */
+    struct text xattrs;
     char storage_class[24];         /* the class as the bucket's service names it; "": not reported */
     char version[UFS_VERSION_SIZE]; /* with op->as_of_ns: the store's version id; "": none */
     bool undescribed;               /* the entry's metadata is unknown, because op->heads_max allowed no HEAD for it */
@@ -221,7 +222,8 @@ struct ufs_counters {
 const struct ufs_counters *ufs_counters(const struct ufs *u);
 /* Returns the state of the store's congestion control (ufs_line.h), or NULL if the store is not reached by HTTP. */
 const struct ufs_line *ufs_line_of(const struct ufs *u);
-bool ufs_may_prefetch(const struct ufs *u);        /* the parameter `prefetch` */
+/* Returns false if the parameter `prefetch` forbids fetching what nobody has asked for. */
+bool ufs_may_prefetch(const struct ufs *u);
 uint64_t ufs_last_contact_ns(const struct ufs *u); /* returns when the store last made progress; 0: never */
 const char *ufs_verb_name(enum ufs_verb verb);
 

@@ -40,7 +40,8 @@ void ufs_http_no_proxy(struct ufs_proxy proxy, char *out, size_t size);
 /* Returns the environment variable that names a proxy for this URL ("": one with https://), or NULL. */
 const char *ufs_http_proxy_variable(const char *url);
 
-bool ufs_http_is_cluster(const struct ufs_http *h); /* see ufs_is_cluster() */
+/* Returns whether the server is the gateway of another Curvine cluster. */
+bool ufs_http_is_cluster(const struct ufs_http *h);
 
 unsigned ufs_http_limit(const struct ufs_http *h); /* returns the current limit of requests in flight */
 const struct ufs_line *ufs_http_line(const struct ufs_http *h);
@@ -72,7 +73,7 @@ struct ufs_http_request {
     enum line_kind kind;
     const enum ufs_priority *priority; /* the priority may change while the request waits. NULL: urgent */
     struct ufs_body *body;             /* the body of a PUT or POST; NULL: an empty one */
-    struct text before, after;         /* sent around the body */
+    struct text before, after;         /* bytes that are sent before and after `body` */
     /* Returns whether this text of a throttling response concerns one key, and not the store's load. May be NULL. */
     bool (*limits_one_name)(struct text refusal);
     /* Receives each header of the response; may be NULL. */

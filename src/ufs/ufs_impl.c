@@ -245,7 +245,7 @@ void ufs_change_drop(struct ufs_change *c, const char *line)
 {
     static const struct {
         const char *start, *words;
-        bool whole; /* the message omits the rest of the name */
+        bool whole; /* the message has only `words`, once, without the rest of the header's name */
     } names[] = {{"x-amz-meta-", "metadata "},
                  {"x-amz-tagging", "tags"},
                  {"x-amz-storage-class", "storage class"},

@@ -54,7 +54,8 @@ struct ufs_ops {
                 uint64_t n);
     void (*write)(struct ufs *u, struct ufs_op *op); /* executes op->change; UFS_WRITE_PROBE never comes here */
     void (*cancel)(struct ufs_op *op);               /* only for a running operation */
-    enum ufs_directory (*directory)(const struct ufs *u, struct text key); /* NULL: all are UFS_CHANGING */
+    /* Returns the kind of the directory at `key`; NULL: every directory is UFS_CHANGING. */
+    enum ufs_directory (*directory)(const struct ufs *u, struct text key);
 };
 
 extern const struct ufs_ops ufs_file_ops, ufs_s3_ops, ufs_azure_ops, ufs_hdfs_ops, ufs_http_ops, ufs_hub_ops;
@@ -72,20 +73,20 @@ struct ufs {
         char *value;
     } params[UFS_PARAMS_MAX];
     unsigned param_count;
-    char variables[96];          /* see ufs_variables() */
-    char *root;                  /* the URI without "scheme://", with a final '/' */
-    unsigned abilities;          /* bits of enum ufs_ability; the driver's open() sets them */
-    unsigned enforced;           /* the conditions that the store enforces, as UFS_ENFORCES_ bits */
-    bool only_creates;           /* the service has no other condition than UFS_ENFORCES_CREATE */
-    bool keeps_versions;         /* a response has shown that the bucket keeps replaced objects as versions */
-    uint64_t part_bytes;         /* the least size of a part */
+    char variables[96];  /* the names of the environment variables that stand in for parameters, separated by commas */
+    char *root;          /* the URI without "scheme://", with a final '/' */
+    unsigned abilities;  /* bits of enum ufs_ability; the driver's open() sets them */
+    unsigned enforced;   /* the conditions that the store enforces, as UFS_ENFORCES_ bits */
+    bool only_creates;   /* the service has no other condition than UFS_ENFORCES_CREATE */
+    bool keeps_versions; /* a response has shown that the bucket keeps replaced objects as versions */
+    uint64_t part_bytes; /* the least size of a part */
     const struct ufs_http *pool; /* NULL: the store is not reached by HTTP */
     struct keyring *keyring;     /* NULL: the store needs no keys */
     /* keyring_news() and keyring_stop() of keyring.h. Both pointers are set if `keyring` is. */
     void (*keyring_news)(struct keyring *k);
     void (*keyring_stop)(struct keyring *k);
     struct ufs_counters counters;
-    _Atomic uint64_t last_contact_ns; /* see ufs_last_contact_ns() */
+    _Atomic uint64_t last_contact_ns; /* when the store last made progress; 0: never */
     struct list running;              /* the running operations, linked by ufs_op.link */
     unsigned busy;                    /* the count of background work that closing waits for: see ufs_busy() */
     bool closing;

@@ -15,7 +15,7 @@
 
 /* The position of a listing. */
 struct ufs_paused {
-    struct ufs_level *level; /* NULL: no position */
+    struct ufs_level *level; /* the directory that the listing is in; NULL: no listing is paused here */
     char *prefix, *after;
     bool recursive;
     uint64_t until_ns;

@@ -13,7 +13,7 @@ struct ufs_level {
     char *directory;           /* the directory's key: "" or with a final '/' */
     struct ufs_entry *entries; /* the entries own their texts. One of type 0 is left out */
     size_t count, capacity, at;
-    uint64_t count_max; /* see ufs_cursor.level_max */
+    uint64_t count_max; /* a directory with more entries fails with -E2BIG; 0: no limit */
     bool keeps_marker;  /* list the directory's own marker object too, as a recursive listing of a bucket does */
 };
 

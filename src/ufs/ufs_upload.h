@@ -25,17 +25,18 @@ struct ufs_upload {
     struct text key;
     uint64_t size;
     const struct ufs_identity *expect;
-    bool atomic;  /* see ufs_write.h */
+    bool atomic;  /* fail with -CV_NO_CONDITIONS unless the store itself enforces `expect` */
     uint64_t tag; /* the write's tag; 0: a random one. Give the same one to resume */
     struct ufs_attributes attributes;
-    struct ufs_source *source; /* all bytes, unchanged ones too; NULL: those of base */
-    struct ufs_from base;      /* the object to copy or change, in any store on this loop; identity NULL: none */
-    uint64_t base_offset;      /* the offset of our first byte in `base`. Only with a source, and in a bucket */
-    struct text previous;      /* see ufs_write.h */
+    /* Supplies all bytes of the new object, including the unchanged ones; NULL: they come from `base`. */
+    struct ufs_source *source;
+    struct ufs_from base; /* the object to copy or change, in any store on this loop; identity NULL: none */
+    uint64_t base_offset; /* the offset of our first byte in `base`. Only with a source, and in a bucket */
+    struct text previous; /* the key of the object whose metadata the new object inherits; empty: none */
     /* Returns whether this range of base is unchanged. NULL: every range is. */
     bool (*unchanged)(struct ufs_upload *up, uint64_t offset, uint64_t n);
     const struct object_part_sums *sums; /* a checksum for each part, or NULL. Only without a base */
-    uint64_t part_bytes;                 /* 0: ufs_upload_part_bytes() */
+    uint64_t part_bytes;                 /* the size of a part; 0: ufs_upload_part_bytes() chooses it */
     bool in_parts;                       /* use a multipart upload even for a small object; that gives another ETag */
     /* Send the bytes of `base` through this process, never by a server-side copy. */
     bool never_copies;

@@ -35,7 +35,7 @@ struct probe {
     unsigned at, enforced;
     int result;
     bool cancelled, cleans;
-    bool written;  /* the store may have the object */
+    bool written;  /* the probe's test object may exist in the store */
     bool in_doubt; /* the store may still execute a PUT, even after our DELETE */
     char key[sizeof(UFS_HIDDEN) + 32];
     /* The fields below are for the test of whether a multipart upload enforces its condition. */

@@ -54,7 +54,7 @@ enum ufs_attribute { UFS_MODE = 1, UFS_UID = 2, UFS_GID = 4, UFS_TIME = 8, UFS_X
 struct ufs_attributes {
     uint32_t mode; /* st_mode; without type bits a file (of MKDIR: a directory). 0: no mode and no owners */
     uint32_t uid, gid;
-    uint64_t mtime_ns;  /* store_time.h; 0: none */
+    uint64_t mtime_ns;  /* the content's modification time (store_time.h); 0: none */
     struct text target; /* PUT: the object is a symlink to this; source and size are not used */
     const struct ufs_xattr
         /* Extended attributes, borrowed until done. Those that do not fit are left out, with a remark in
@@ -82,34 +82,61 @@ struct ufs_open_upload {
     uint64_t begun_ns; /* when the upload began, since 1970 */
 };
 
-/* Each kind lists the fields that it uses. "->" means that op->entry.identity becomes the new object's. A bucket may
- * leave its mtime_ns 0. */
+/* Each kind names the fields of struct ufs_write that it uses. "Returns an identity" means that op->entry.identity
+ * becomes the new object's. A bucket may leave its mtime_ns 0. */
 enum ufs_write_kind {
-    UFS_WRITE_PUT,  /* key, expect, tag, attributes, source, size -> */
-    UFS_WRITE_COPY, /* key, expect, tag, attributes, from -> ; inside the store. from.key may be key: new attributes */
-    UFS_WRITE_DELETE, /* key, expect. No object is success. "a/" is a directory or its marker (-ENOTEMPTY with real ones) */
-    UFS_WRITE_MKDIR,  /* key, with or without its '/', attributes. One that exists gets the attributes */
-    UFS_WRITE_RENAME, /* key, expect, from (identity may be NULL) -> ; files and directories. -ENOENT: no source */
-    UFS_WRITE_ATTRIBUTES, /* key, expect (needed; ufs_same_file()), attributes -> ; in place, in a store that renames. If another
-                           * program has written to the file, the identity stays that of expect: a reader must notice */
-    UFS_WRITE_DESCRIBE, /* key, ret_description: with tags; with attributes.foreign also the ACL, for a copy elsewhere. Changes nothing */
-    UFS_WRITE_TAGS, /* key, attributes.description: its x-amz-tagging replaces the tags. The identity stays. -ENOENT */
-    UFS_WRITE_FINISH, /* key, tag, size -> ; does the rest of the write with that tag, whose entry is `unfinished` */
-    UFS_WRITE_APPEND, /* key, expect (needed), source, size -> ; the source's bytes from expect->size on. Not atomic */
-    UFS_WRITE_SWEEP, /* key, tag; in a store that renames. Deletes the temporary files that interrupted writes with this tag
-                      * have left beside the key. No such write may still run */
-    UFS_WRITE_PROBE, /* tests that we may write and delete. Makes and removes an object that listings hide; op->message may remark.
-                      * A failed or cancelled probe still removes it, which can take a few seconds; ufs_close() does not.
-                      * With expect: tests that COMPLETE enforces such a condition, else -CV_NO_CONDITIONS */
+    /* Writes an object in one request. Uses key, expect, tag, attributes, source and size. Returns an identity. */
+    UFS_WRITE_PUT,
+    /* Copies an object within the store. Uses key, expect, tag, attributes and from. A copy onto the same key sets new
+     * attributes. Returns an identity. */
+    UFS_WRITE_COPY,
+    /* Deletes an object, and succeeds if there is none. Uses key and expect. A key "a/" names a directory or its
+     * marker; a real directory that has entries gives -ENOTEMPTY. */
+    UFS_WRITE_DELETE,
+    /* Creates a directory, or sets the attributes of an existing one. Uses key, with or without its '/', and
+     * attributes. */
+    UFS_WRITE_MKDIR,
+    /* Renames a file or directory. Uses key, expect and from, whose identity may be NULL. Returns an identity, or
+     * -ENOENT if the source is missing. */
+    UFS_WRITE_RENAME,
+    /* Sets a file's attributes in place, in a store that renames. Uses key, attributes and expect (required; compared
+     * by ufs_same_file()). Returns an identity. If another program has written to the file, the identity stays that of
+     * expect, so that a reader notices the change. */
+    UFS_WRITE_ATTRIBUTES,
+    /* Reads the description of `key` into ret_description, with its tags, and changes nothing. With attributes.foreign
+     * it includes the ACL, for a copy to another service. */
+    UFS_WRITE_DESCRIBE,
+    /* Replaces the tags of `key` with the x-amz-tagging of attributes.description. The object's identity stays. A
+     * missing object gives -ENOENT. */
+    UFS_WRITE_TAGS,
+    /* Completes an earlier write whose entry is `unfinished`. Uses key, size and that write's tag. Returns an
+     * identity. */
+    UFS_WRITE_FINISH,
+    /* Appends the source's bytes from expect->size on, not atomically. Uses key, expect (required), source and size.
+     * Returns an identity. */
+    UFS_WRITE_APPEND,
+    /* Deletes the temporary files that interrupted writes with this tag have left beside the key, in a store that
+     * renames. Uses key and tag. No such write may still run. */
+    UFS_WRITE_SWEEP,
+    /* Tests that we may write and delete: creates and removes an object that listings hide. op->message may get a
+     * remark. A failed or cancelled probe still removes the object, which can take a few seconds; ufs_close() does not.
+     * With expect, it tests that COMPLETE enforces such a condition, and otherwise fails with -CV_NO_CONDITIONS. */
+    UFS_WRITE_PROBE,
+
     /* Uploads in parts. -CV_UPLOAD_GONE: the store does not know upload_id.
      * -CV_NO_PARTS: it takes this key only in one request. */
-    UFS_WRITE_BEGIN,        /* key, tag, attributes, ret_upload_id */
-    UFS_WRITE_PART,         /* key, upload_id, number, source, offset, size; op->entry.identity.etag is the part's */
-    UFS_WRITE_PART_COPY,    /* like UFS_WRITE_PART, but copies the bytes at the same offset of `from` */
-    UFS_WRITE_LIST_PARTS,   /* key, upload_id, each_part: by rising number */
-    UFS_WRITE_COMPLETE,     /* key, upload_id, expect, parts, size; tag and attributes as at BEGIN -> */
-    UFS_WRITE_ABORT,        /* key, upload_id. An unknown one is success */
-    UFS_WRITE_LIST_UPLOADS, /* key: a prefix; each_upload. A bucket also lists those of other programs */
+    UFS_WRITE_BEGIN, /* Begins a multipart upload. Uses key, tag, attributes and ret_upload_id. */
+    /* Uploads one part, whose ETag goes to op->entry.identity.etag. Uses key, upload_id, number, source, offset and
+     * size. */
+    UFS_WRITE_PART,
+    UFS_WRITE_PART_COPY,  /* like UFS_WRITE_PART, but copies the bytes at the same offset of `from` */
+    UFS_WRITE_LIST_PARTS, /* Calls each_part for the uploaded parts, by rising number. Uses key and upload_id. */
+    /* Joins the parts into the object. Uses key, upload_id, expect, parts and size, and the same tag and attributes as
+     * UFS_WRITE_BEGIN. Returns an identity. */
+    UFS_WRITE_COMPLETE,
+    UFS_WRITE_ABORT, /* Aborts an upload, and succeeds if the store does not know it. Uses key and upload_id. */
+    /* Calls each_upload for the open uploads below the prefix `key`. A bucket also lists those of other programs. */
+    UFS_WRITE_LIST_UPLOADS,
     UFS_WRITE_KINDS
 };
 

@@ -197,7 +197,7 @@ static int take_place(struct ufs *u, struct bucket *b, char *message, size_t siz
                           "'%s' is no container: expected az://CONTAINER/PREFIX or "
                           "abfss://CONTAINER@ACCOUNT.dfs.core.windows.net/PREFIX",
                           b->name);
-    sprintf(u->root + n, "/%s", u->prefix); /* the root leaves out the host */
+    sprintf(u->root + n, "/%s", u->prefix); /* the root is CONTAINER/PREFIX, without the host */
     int r = host ? take_host(u, host, &endpoint, message, size) : 0;
     if (r < 0 || (r = azure_take_connection_string(u, message, size)) < 0)
         return r;

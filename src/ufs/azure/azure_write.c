@@ -212,7 +212,7 @@ static int request_abort(struct bucket_write *x)
     } else if (x->step != DROP_BLOCKS) {
         c->kind = (struct bucket_kind_row){"GET", UFS_LIST};
         ufs_print(&c->query, "blocklisttype=%s&comp=blocklist", x->step == COUNT_BLOCKS ? "uncommitted" : "all");
-    } else { /* the condition fails if somebody has committed the blob since our check */
+    } else { /* the old date makes the DELETE fail if somebody has committed the blob since our check */
         c->kind = (struct bucket_kind_row){"DELETE", UFS_DELETE};
         bucket_headers_add(&c->headers, "if-unmodified-since: Sat, 01 Jan 2000 00:00:00 GMT");
     }

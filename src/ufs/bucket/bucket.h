@@ -39,19 +39,20 @@ struct bucket {
     struct bucket_times times;
     char remark[80]; /* a remark for the user who attaches the bucket */
     bool opaque_etags;
-    bool append_only; /* the attachment parameter append_only */
+    /* The user promises that no program overwrites an append blob, so its creation time can serve as its version. */
+    bool append_only;
     bool unpacks; /* The service decompresses gzip objects unless a request accepts gzip. A HEAD need not show that. */
     bool canned_acls; /* the service has only canned ACLs, as OSS does */
     /* Properties of the service, known or learned from its responses. */
     bool has_folders;   /* a directory is an object without a final '/', so listings are not in the order of keys */
-    bool any_order;     /* the attachment has the parameter order=any */
+    bool any_order;     /* listings may come in any order: the parameter is order=any, or this is a directory bucket */
     bool found_order;   /* a page had so many keys in ascending order that the service evidently sorts */
     bool found_folders; /* another program has left folder blobs "a" where we write directory markers "a/" */
     bool first_version; /* the service has only version 1 of S3's listing API */
     bool needs_md5;     /* every body needs an MD5: the service encrypts with a KMS, or locks objects */
     bool refuses_md5;   /* the service refuses Content-MD5; the header with a CRC32 takes its place */
     bool bare_etags;    /* If-Match of a write must have no quotes */
-    bool no_tags;       /* no request for tags is needed unless a HEAD's tag count shows some */
+    bool no_tags;       /* skip the request for an object's tags, unless a HEAD has counted some */
     bool no_acls;       /* objects have no ACLs that need a separate request */
     /* The kinds of writes whose conditions the service refuses, a bit for each enum ufs_write_kind. */
     unsigned refuses_conditions;
@@ -97,16 +98,17 @@ struct bucket_dialect {
     size_t key_bytes_max; /* 0: the service itself reports a key that is too long */
     struct bucket_names names;
     struct bucket_meta_rules metadata;
-    const char *tags_query, *tags_element; /* NULL: objects have no tags */
-    bool has_conditions;                   /* every service of this API enforces conditions as they are sent */
-    bool copies_tags;                      /* a copy keeps the tags without a request */
-    bool describes_at_end;                 /* a multipart upload sends the object's headers with its COMPLETE */
-    bool has_first_version;                /* the API also has version 1 of listings */
-    bool lists_start_key;                  /* a listing begins with the key that it was given, not after it */
-    bool lists_metadata;                   /* listings include each object's metadata, so no HEAD is needed for it */
-    bool lists_no_history;                 /* a listing has only the current version of each object */
-    bool has_appends;                      /* an object may grow within one version */
-    bool has_generations;                  /* j->generation identifies an object, not the ETag */
+    /* The query that requests an object's tags, and their XML element; NULL: objects have no tags. */
+    const char *tags_query, *tags_element;
+    bool has_conditions;   /* every service with this API enforces the conditions of writes, so no fallback is needed */
+    bool copies_tags;      /* a copy keeps the tags without a request */
+    bool describes_at_end; /* a multipart upload sends the object's headers with its COMPLETE */
+    bool has_first_version; /* the API also has version 1 of listings */
+    bool lists_start_key;   /* a listing begins with the key that it was given, not after it */
+    bool lists_metadata;    /* listings include each object's metadata, so no HEAD is needed for it */
+    bool lists_no_history;  /* a listing has only the current version of each object */
+    bool has_appends;       /* an object may grow within one version */
+    bool has_generations;   /* j->generation identifies an object, not the ETag */
 };
 
 /* The driver's functions for struct ufs_ops. */

@@ -537,7 +537,8 @@ static void on_response(struct ufs_http_request *q)
     q->text = (struct buf){0};
     use_generation_as_etag(j);
     check_has_result(j);
-    web_note_doubt(j->op, q); /* again, since the body may have turned a "200 OK" into a failure */
+    /* Check again whether the outcome is in doubt, since the body may have turned a "200 OK" into a failure. */
+    web_note_doubt(j->op, q);
     if (request_as_stored(j))
         return;
     if (j->kind == BUCKET_GET && q->etag[0] && !j->if_match[0]) /* the rest must come from the same object */

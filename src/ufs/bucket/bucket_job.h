@@ -27,7 +27,7 @@ const struct bucket_kind_row *bucket_kind_of(const struct bucket_job *j);
 
 /* The consequence if the service refuses a request. */
 enum bucket_need {
-    BUCKET_NEEDED,   /* the write fails */
+    BUCKET_NEEDED,   /* the write fails if the service refuses this request */
     BUCKET_OPTIONAL, /* a fallback exists, so a declined request gets few attempts */
     BUCKET_TEST,     /* the request only tests a feature, and gets few attempts whatever the failure */
 };
@@ -36,11 +36,12 @@ enum bucket_need {
  * response. */
 struct bucket_call {
     struct bucket_kind_row kind;
-    const char *bucket, *key; /* NULL: those of the job. key "": the bucket itself */
-    struct buf query;         /* the encoded query, with its parameters in ascending order */
+    /* The request's target; NULL: the job's bucket or key. The key "" means the bucket itself. */
+    const char *bucket, *key;
+    struct buf query; /* the encoded query, with its parameters in ascending order */
     struct bucket_headers headers;
     struct ufs_body *body;
-    struct buf before, after; /* sent around the body, or in its place */
+    struct buf before, after; /* bytes that are sent before and after the body, or in its place */
     struct buf path;          /* the encoded path; empty: that of the key */
     enum bucket_need need;
     bool slow;
@@ -180,7 +181,7 @@ void bucket_job_progress(struct bucket_job *j);
 bool bucket_is_listing(const struct bucket_job *j);
 unsigned bucket_page_keys(const struct bucket_job *j);
 const char *bucket_request_bucket(const struct bucket_job *j);
-const char *bucket_request_version(const struct bucket_job *j); /* "": the current one */
+const char *bucket_request_version(const struct bucket_job *j); /* the object's version id; "": its current version */
 const char *bucket_request_key(const struct bucket_job *j);     /* "": the request is for the bucket itself */
 /* Adds the range and If-Match of a read, or the headers of j->call, to j->headers. range: the name of the range
  * header. */

@@ -9,13 +9,14 @@
 struct bucket_page_entry {
     char *key;
     size_t key_n;
-    struct buf extra;       /* holds the symlink's target or the xattrs */
-    struct ufs_entry entry; /* borrows the texts above once the page is sorted. Type 0: a deleted key */
-    bool described;         /* the listing included the entry's metadata and xattrs, so no HEAD is needed */
-    bool indirect;          /* an OSS symlink: it reads as its target, whose identity needs a HEAD */
-    bool unproved;          /* a prefix in a listing of versions; it may have had no live key at the requested time */
-    bool latest;            /* this is the latest version of its key */
-    uint32_t number;        /* the entry's position in the response */
+    struct buf extra; /* holds the symlink's target or the xattrs */
+    /* The entry for the caller, which borrows `key` and `extra` once the page is sorted. Type 0 marks a deleted key. */
+    struct ufs_entry entry;
+    bool described;  /* the listing included the entry's metadata and xattrs, so no HEAD is needed */
+    bool indirect;   /* an OSS symlink: it reads as its target, whose identity needs a HEAD */
+    bool unproved;   /* a prefix in a listing of versions; it may have had no live key at the requested time */
+    bool latest;     /* this is the latest version of its key */
+    uint32_t number; /* the entry's position in the response */
 };
 
 /* All zero is an empty page. */

@@ -175,7 +175,7 @@ static int emit_entries(struct bucket_job *j, const struct bucket_page_entry *en
         bool itself =
             e.key.n == j->key_n && memcmp(e.key.p, j->key, j->key_n) == 0 && (!j->key_n || j->key[j->key_n - 1] == '/');
         if (e.key.n < prefix_n || (itself && ((e.identity.size == 0 && !keeps_marker) || e.key.n == prefix_n)))
-            continue; /* the marker of the directory itself, or the root */
+            continue; /* skip the listed directory's own marker object, and the store's root */
         if (!e.type || ufs_is_hidden(e.key) || is_already_listed(j, e.key))
             continue;
         if (j->max && j->given >= j->max && !op->cursor) {

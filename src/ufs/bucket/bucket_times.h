@@ -13,7 +13,7 @@
 struct bucket_job;
 
 struct bucket_times {
-    bool wanted;               /* the attachment has the parameter times=metadata */
+    bool wanted;               /* files get their times from the objects' metadata, for a HEAD each (times=metadata) */
     struct bucket_time *known; /* a hash table that doubles when it is half full */
     uint64_t sets, count;
 };

@@ -346,7 +346,8 @@ static void on_refused(struct bucket_write *x, int r)
         send_with_md5(x);
     } else if (may_dislike_crc(x, r) && x->w->kind == UFS_WRITE_COMPLETE) {
         j->op->ufs->abilities |= UFS_DISLIKES_CRC;
-        stat_after_write(x, -CV_UPLOAD_GONE); /* the uploader begins again */
+        /* Report the upload as gone, so that the uploader restarts it without CRCs. */
+        stat_after_write(x, -CV_UPLOAD_GONE);
     } else if (r == -CV_UFS_FAILED && j->http.status == 400 && x->body.wants_md5 && !*x->md5) {
         bucket_of(j)->needs_md5 = true; /* a bucket with a default retention demands an MD5 */
         ufs_body_load(&x->body, 0, on_loaded, x);

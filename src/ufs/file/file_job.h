@@ -61,7 +61,8 @@ int file_beneath(int dir_fd, const char *path, uint64_t flags, uint64_t mode);
 /* Like file_beneath(), but component by component, for kernels before 5.6. */
 int file_walk_beneath(int dir_fd, const char *path, int flags, mode_t mode);
 void file_identity_of(const struct stat *st, struct ufs_identity *ret);
-void file_version_of(const struct stat *st, char ret[UFS_VERSION_SIZE]); /* attachment/change_stamp.h */
+/* Writes the file's version, which is its ctime (attachment/change_stamp.h). */
+void file_version_of(const struct stat *st, char ret[UFS_VERSION_SIZE]);
 void file_entry_of(const struct stat *st, struct ufs_entry *ret);
 int file_read_target(int root, const char *key, int at, const char *name, char **ret);
 

@@ -31,9 +31,10 @@ struct file_write {
     char *path;                  /* the key without a final '/' */
     const char *name;            /* the last component of `path` */
     char aside[FILE_NAME_BYTES]; /* a temporary name in parent, deleted at the end; "": none */
-    bool foreign_write;          /* ATTRIBUTES: the file has other content than expected */
+    bool foreign_write;          /* in UFS_WRITE_ATTRIBUTES: another program has changed the file's content */
     struct stat st;              /* the status of the written file */
-    struct buf found;            /* for the caller: an upload's id, struct ufs_part, or struct file_upload */
+    /* The result for the caller: an upload's id, or an array of struct ufs_part or struct file_upload. */
+    struct buf found;
 };
 
 struct file_upload {

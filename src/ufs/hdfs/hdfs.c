@@ -22,8 +22,8 @@ static void on_tag(struct hdfs_job *j, int r)
     struct ufs_op *op = j->web.op;
     struct buf texts = {0};
     op->entry.tag = hdfs_tag(j->json, &j->entry.identity);
-    r = r == 0 && op->attributes ? hdfs_describe(j->json, &op->entry, &texts)
-                                 : j->web.http.result; /* a refusal means no xattrs */
+    /* If HDFS refuses the request, the file counts as having no xattrs. */
+    r = r == 0 && op->attributes ? hdfs_describe(j->json, &op->entry, &texts) : j->web.http.result;
     op->target = (char *)texts.p;
     end_job(j, r);
 }

@@ -114,7 +114,8 @@ void hdfs_describe_level(struct hdfs_job *listing)
         return web_job_end(&listing->web, -ENOMEM);
     s->listing = listing;
     s->running = FETCHERS;
-    for (unsigned i = 0; i < FETCHERS; i++) { /* s may be freed after the last call */
+    /* The last request_next() may free s, so the loop's condition must not read it. */
+    for (unsigned i = 0; i < FETCHERS; i++) {
         s->requesters[i].survey = s;
         request_next(&s->requesters[i]);
     }

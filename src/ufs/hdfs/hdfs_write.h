@@ -25,9 +25,9 @@ struct hdfs_write {
     struct ufs_write *w;
     void (*const *stage)(struct hdfs_write *x); /* the next stage; a NULL entry ends the list */
     char *file;                                 /* the path that is written or moved */
-    char *other;                                /* the path of the running call, if it is neither key nor file */
-    char *upload;                               /* the upload's directory */
-    const char *litter;                         /* a path that is deleted when the write ends */
+    char *other;        /* holds the path of an HDFS call that is about neither the key nor `file` */
+    char *upload;       /* the upload's directory */
+    const char *litter; /* a path that is deleted when the write ends */
     struct ufs_body body;
     struct ufs_memory_source memory;
     struct ufs_entry made; /* the last status of `file` */
@@ -43,7 +43,7 @@ struct hdfs_write {
         uint32_t response_ms;
         struct ufs_watch *watch;
         bool transient;
-    } caller;  /* the fields of `op` that the deletion of `litter` changes */
+    } caller;  /* the caller's values of those fields of `op` that change while `litter` is deleted */
     size_t at; /* the progress of a stage; 0 at its start */
     json_t *listing;
     char user[HDFS_NAME_BYTES], group[HDFS_NAME_BYTES];

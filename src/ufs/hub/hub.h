@@ -27,7 +27,7 @@ struct hub {
     size_t origin_n;          /* the length of `base` up to and including the '/' after the host */
     struct buf authorization; /* the Authorization header; empty: none */
     /* The fields below are for a store with one repository. */
-    struct hub_repository repository;   /* name "": the store has all repositories */
+    struct hub_repository repository;   /* the store's one repository; an empty name: the store has all repositories */
     struct buf revision;                /* the revision as the URI has it */
     char commit[HUB_COMMIT_DIGITS + 1]; /* the commit from the URI or the parameter; "": neither has one */
 
@@ -51,7 +51,7 @@ struct hub_job {
     struct buf next_query; /* the query of the next page; empty: there is none */
     bool other_content;    /* the response has another commit or size than the key */
     /* The state of hub_names.c. */
-    struct ufs_level *level; /* NULL: the job looks up key.path */
+    struct ufs_level *level; /* receives the entries of a listing; NULL: the job only looks up key.path */
     struct buf query;
     uint32_t pages;
     bool has_begun;      /* the job has begun to wait for pages of the commit's recursive listing */

@@ -218,7 +218,7 @@ static void on_tree_page(struct hub_job *j, int r)
     if (!t) {
         j->step = request_page;
     } else if (t->state == HUB_TREE_PARTIAL &&
-               t->pages == j->pages_seen) { /* if not, the cached listing was evicted during the request */
+               t->pages == j->pages_seen) { /* the counts differ if the cached listing was evicted during the request */
         add_page(t, page) < 0 ? hub_tree_give_up(t) : hub_tree_end_page(hub_of(j), t, ufs_text(&j->next_query));
     }
     hub_job_wake(j, 0);

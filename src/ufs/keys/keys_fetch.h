@@ -60,8 +60,9 @@ void keys_print_base64url(struct buf *out, const void *p, size_t n);
 
 /* The metadata service of an instance. Amazon and Alibaba give the role of an instance in the same way. */
 struct keys_instance {
-    const char *base;           /* the URL of the service */
-    const char *vendor, *roles; /* "x-aws-ec2", "iam" */
+    const char *base; /* the URL of the service */
+    /* The vendor's prefix of headers, such as "x-aws-ec2", and the URL's segment for roles, such as "iam". */
+    const char *vendor, *roles;
     const _Atomic bool *stop;
 };
 int keys_of_instance(const struct keys_instance *in, struct ufs_keys *ret, char *why, size_t size);

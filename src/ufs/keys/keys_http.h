@@ -19,7 +19,7 @@ struct keys_request {
     bool direct;              /* no proxy, since the server is on this host or its link */
     bool insecure;            /* do not verify the server's certificate */
     bool negotiates;          /* authenticate by SPNEGO, with this process's Kerberos credentials */
-    int busy_status;          /* for keys_fetch_token(): a further status that means a transient fault */
+    int busy_status;          /* an additional HTTP status that keys_fetch_token() treats as a transient failure */
     const _Atomic bool *stop; /* cancels the request; may be NULL */
 };
 

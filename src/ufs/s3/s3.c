@@ -104,7 +104,7 @@ static bool go_to_region(struct bucket_job *j, const char *region)
     j->redirected = true;
     if (j->probes_reason)
         j->kind = BUCKET_STAT;
-    if (strcmp(region, s->region) != 0) { /* equal if another request has just corrected the region */
+    if (strcmp(region, s->region) != 0) { /* the regions are equal if another request has just corrected ours */
         if (s->bucket.place.aws && bucket_place_move(&s->bucket.place, region, s->bucket.name,
                                                      s->addressing == S3_BY_HOST, why, sizeof(why)) < 0)
             return false;
@@ -191,7 +191,8 @@ int s3_open_keys(struct ufs *u, struct s3 *s, keys_fetch_fn *fetch, char *messag
                    ? 0
                    : ufs_refuse(message, size, "credentials '%s': expected profile, web-identity, instance or none",
                                 source);
-    if (!*access && !*secret) { /* only then use the environment: its session token is valid only with its own keys */
+    /* Use the environment only if no key is given, since its session token is valid only with its own keys. */
+    if (!*access && !*secret) {
         access = ufs_take_variable(u, "AWS_ACCESS_KEY_ID");
         secret = keys_environment("AWS_SECRET_ACCESS_KEY");
         token = *token ? token : keys_environment("AWS_SESSION_TOKEN");

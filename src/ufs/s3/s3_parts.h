@@ -8,7 +8,7 @@
 
 /* Where the next page of parts or uploads begins. All zero: at the start. */
 struct s3_marker {
-    char at[S3_KEY_MAX + 1]; /* a part's number, or a key */
+    char at[S3_KEY_MAX + 1]; /* the part's number, or the key, after which the next page begins */
     char upload_id[UFS_UPLOAD_ID_MAX];
 };
 

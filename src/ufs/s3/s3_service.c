@@ -76,7 +76,7 @@ static const struct s3_service services[] = {
         .no_part_source_condition = true,
         .no_if_match = 1u << UFS_WRITE_DELETE,
         .copy_conditions = "cf-copy-destination-",
-        .unsigned_header = "expect:", /* no Expect, since R2 never sends "100 Continue" */
+        .unsigned_header = "expect:", /* suppress the Expect header, since R2 never sends "100 Continue" */
     },
 };
 

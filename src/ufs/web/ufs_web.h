@@ -54,7 +54,7 @@ struct web_job {
     /* If set, web_job_end() clears it and calls it instead of ending the job. It must call web_job_end() again. */
     void (*before_end)(struct web_job *j, int result);
     struct ufs_http_request http;
-    struct buf url, response; /* a zero follows each */
+    struct buf url, response; /* the request's URL and the response's body, each zero-terminated */
     unsigned attempts, redirects;
     uint64_t patience_ns; /* the time from the job's start to its deadline */
     bool cancelled, in_flight;
