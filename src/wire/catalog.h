@@ -79,7 +79,9 @@ struct catalog_state {
     uint64_t attachment_state;
     uint64_t now_ns, until_ns; /* by the leader's clock: the time now, and until when the path is fresh */
     uint64_t directory;        /* the directory's inode; 0: an older leader */
-    uint32_t renew_ms;         /* as in catalog_directory; not encoded. 0: until_ns leaves that time to walks */
+    /* How long before until_ns the client should renew the directory's catalog; not encoded. If 0, until_ns is earlier
+     * by that margin instead, so that a walk renews the names. */
+    uint32_t renew_ms;
 };
 
 #define CATALOG_STATE_SIZE 40

@@ -46,7 +46,8 @@ enum block_space { BLOCK_ALLOCATE = 1, BLOCK_PUNCH = 2, BLOCK_ZERO = 3 };
 
 /* The bits of block_release.flags. */
 enum block_release_flag {
-    BLOCK_RELEASE_OTHERS = 1, /* also release every file that is not in `held`, since responses were lost */
+    /* Also release every file that the message's list `held` lacks, since responses to the client were lost. */
+    BLOCK_RELEASE_OTHERS = 1,
 };
 
 /* The flags of responses. */

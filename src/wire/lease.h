@@ -14,7 +14,7 @@
 /* The values of session_renew.listens. */
 enum listens {
     LISTENS_FILES = 1,  /* the client listens to changes of the files that it has open */
-    LISTENS_LEASES = 2, /* the client also wants notices about everything that responses have shown it */
+    LISTENS_LEASES = 2, /* the client also wants notices about everything that it has seen in responses */
 };
 
 /* The values of notice.kind. */
@@ -22,8 +22,10 @@ enum notice_kind {
     NOTICE_INODE = 1, /* attributes or layout of the inode changed; version: of its content now;
                            * name ".": it is a directory, and its mode, owner, group or ACL may have changed */
     NOTICE_NAME = 2,  /* this name in the directory `inode` was created, replaced or removed */
-    NOTICE_ALL = 3,   /* anything may have changed, and all leases have ended; version 1: except those of catalogs */
-    NOTICE_WRITE_LEASE = 4,  /* another writer of the inode waits for our write lease; version 1: a copy does */
+    /* Anything may have changed, and all leases have ended. If notice.version is 1, the leases of catalogs remain. */
+    NOTICE_ALL = 3,
+    /* Another writer of the inode waits for our write lease. If notice.version is 1, a copy waits for it instead. */
+    NOTICE_WRITE_LEASE = 4,
     NOTICE_GIVE_BACK = 5,    /* a client waits for this delegation; inode 0: for all. The leader repeats the notice */
     NOTICE_CATALOG = 6,      /* like NOTICE_INODE, for an inode that catalogs may have */
     NOTICE_CATALOG_NAME = 7, /* like NOTICE_CATALOG, and the inode may have lost its name */

@@ -98,7 +98,7 @@ enum layout_flag {
     LAYOUT_READ_ONLY = 1,  /* the attachment is read-only */
     LAYOUT_PREFETCH = 256, /* a reader may prefetch speculatively, with BLOCK_GUESS */
     LAYOUT_SHARED = 2,  /* another session may be writing too: sizes go to the master before a write is acknowledged */
-    LAYOUT_COUNTED = 4, /* the holes of the layout's extents are known */
+    LAYOUT_COUNTED = 4, /* the master has counted the holes in the file's extents */
     /* The file is too large for the cache. Readers keep no descriptor, since a worker frees nothing of an open file. */
     LAYOUT_SPILLS = 1024,
 };

@@ -64,7 +64,8 @@ static inline bool exceeds_object(uint32_t attr_flags, uint64_t size)
 
 /* The precondition that a store's key must meet for a change. Each value is enum curvine_condition plus one. */
 enum key_condition {
-    KEY_AS_KNOWN, /* the key has the last known object, unless the attachment lets the last writer win */
+    /* The key must hold the object that was last known there, unless the attachment lets the last writer win. */
+    KEY_AS_KNOWN,
     KEY_ANY,
     KEY_ABSENT,
     KEY_SAME,

@@ -32,7 +32,8 @@ enum stale_flag {
     /* A worker has lost writes: refuse if a block has another version, since that worker may have been the source of a
      * copy. */
     STALE_REBOOTED = 2,
-    STALE_READ = 4, /* the sender has not tried the other replicas: refuse unless one of them is up */
+    /* A reader reports the failure, and has not tried the other replicas: refuse unless one of them is up. */
+    STALE_READ = 4,
 };
 
 enum replica_cause { REPLICA_INTERRUPTED = 1, REPLICA_DAMAGED = 2, REPLICA_MISSING = 3 };

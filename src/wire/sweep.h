@@ -7,7 +7,7 @@
 
 enum sweep_request {
     SWEEP_NONE = 0,
-    SWEEP_ROUTINE = 1,  /* the worker requests one page */
-    SWEEP_CATCH_UP = 2, /* many pages, because the worker has missed removals */
-    SWEEP_WRITTEN = 3,  /* many pages of written blocks, whose space eviction cannot free */
+    SWEEP_ROUTINE = 1,  /* the worker requests to check one page of its blocks */
+    SWEEP_CATCH_UP = 2, /* the worker requests many pages, because it has missed removals */
+    SWEEP_WRITTEN = 3,  /* the worker requests many pages of written blocks, since eviction cannot free their space */
 };

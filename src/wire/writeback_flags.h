@@ -70,8 +70,9 @@ enum writeback_requester {
 };
 
 enum writeback_outlook {
-    OUTLOOK_NONE,      /* no attachment writes back */
-    OUTLOOK_PAST,      /* no upload will free space, but workers may not yet know of the last ones */
+    OUTLOOK_NONE, /* no attachment writes back */
+    /* No further upload will free space, but workers may not yet know of the uploads that have just ended. */
+    OUTLOOK_PAST,
     OUTLOOK_OTHERS,    /* uploads of other files will free space */
     OUTLOOK_THIS_FILE, /* the upload of this file will free space */
     OUTLOOK_SPILLED,   /* the upload of this file has freed space */
