@@ -65,7 +65,8 @@ int curvine_urls_below_at(struct curvine_urls *urls, const char *endpoint, const
 
 /* An object as the connector has seen it. */
 struct curvine_identity {
-    const char *tags; /* its ETag or generation, or both with a space between; NULL or "": the time decides */
+    /* The object's ETag or generation, or both with a space between. NULL or "": mtime_ns is compared instead. */
+    const char *tags;
     uint64_t size, mtime_ns;
     /* A ticket for this object alone, which must stay in place until the object is closed; may be NULL. */
     struct curvine_ticket *ticket;

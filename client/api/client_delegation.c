@@ -75,7 +75,7 @@ struct client_delegation {
     struct client_master_call call;
     uint64_t reporting; /* the session whose message is in flight; 0: none */
     uint64_t sent_ns;   /* when the last message with changes was sent */
-    uint64_t wanted;    /* somebody waits for the changes up to this number */
+    uint64_t wanted;    /* somebody waits until the leader has committed the logged changes up to this number */
     bool claims;        /* false: the handle requests no delegations, and only returns those of the previous daemon */
     bool holds;   /* keep the previous daemon's delegations until the leader knows the files that are open in them */
     bool refused; /* the last message was refused, so the next one waits for the timer */

@@ -61,7 +61,8 @@ struct client_local_open {
     _Atomic uint64_t opened_ns;
     _Atomic uint64_t opens; /* opens of objects, counted up to bound(client_catalog_opens) */
     uint64_t warned_ns;
-    struct buf requester; /* the last message for an object; the catalog's own requests act as its caller */
+    /* The last open or lookup message that missed the catalog. The catalog's own requests use its caller's ids. */
+    struct buf requester;
     struct page_fetch fetches[FETCHES];
     struct permit permits[PERMITS];
     struct passable_name steps[STEPS]; /* guarded by cv->path_lock */
@@ -453,7 +454,8 @@ bool client_local_open_learn(const struct client_call *call, const struct rpc_fr
     struct client_local_open *o = call->cv->local_open;
     if (!o || (call->lead.type != MSG_open && call->lead.type != MSG_lookup))
         return false;
-    const bool has_handle = call->lead.type == MSG_open && call->request->handle; /* then the response has no entry */
+    /* The response to an open that returns a handle has no entry for the catalog. */
+    const bool has_handle = call->lead.type == MSG_open && call->request->handle;
     const bool has_single = !has_handle && put_response(o, call, f);
     count_miss(o, call);
     return has_single && call->lead.type == MSG_open;

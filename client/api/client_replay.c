@@ -128,7 +128,7 @@ static bool take_response(struct curvine *cv, int result, const struct msg_repla
     if (result < 0 || a->ended) {
         report_lost(cv, p->log, UINT64_MAX);
         change_log_drop(p->log, UINT64_MAX);
-        p->newest = p->done; /* the leader may give their numbers to other changes */
+        p->newest = p->done; /* forget the numbers of the lost changes, since the leader may reuse them */
         memset(p->newest_of, 0, sizeof(p->newest_of));
         return false;
     }

@@ -73,7 +73,7 @@ int tree_check_removal(struct curvine *cv, const struct curvine_caller *caller, 
 
 struct rights_check {
     struct tree_walk how;
-    bool has_sticky; /* after a sticky directory, the owner of each file matters */
+    bool has_sticky; /* the walk has met a sticky directory, so from now on each file's owner is checked */
 };
 
 static bool needs_check(const struct rights_check *c, const struct curvine_attr *a)

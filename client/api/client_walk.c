@@ -87,7 +87,7 @@ int client_walk_next(struct client_walk *w)
         struct text c = client_first_component(left);
         bool up = text_equal(c, TEXT("..")), here = text_equal(c, TEXT("."));
         if (c.n == 0)
-            left = c; /* nothing but slashes was left */
+            left = c; /* consume the trailing slashes of the path */
         if (c.n == 0 || (up && took))
             break;
         if (up)

@@ -34,7 +34,7 @@ struct tree_level {
     struct client_listing listing;
     const struct curvine_dirent *next; /* the next entry of the listing, which is neither visited nor held back yet */
     bool ended;                        /* the listing has no more entries */
-    struct buf held;                   /* struct held_directory */
+    struct buf held; /* a stack of subdirectories whose visit is postponed to keep the order of paths */
     char held_name[CLIENT_NAME_SIZE];
     uint64_t weight;                      /* the directory's names so far; a subdirectory counts as SMALL_NAMES */
     uint32_t small_in_a_row, ahead_count; /* counts of subdirectories: consecutive small ones; those listed ahead */

@@ -51,7 +51,7 @@ struct page {
     struct list by_use;
     uint64_t used_ns, fetched_ns;
     struct miss_backoff patience;
-    struct miss_backoff hurry; /* counts the misses of files that were opened before */
+    struct miss_backoff hurry; /* counts misses of files that were opened before, to fetch the page again early */
     uint64_t opened[CATALOG_PAGE_INODES / 64];
     struct buf entries, kinds;
     uint32_t *places; /* for each inode: its offset in `entries` + 1; 0: none. NULL: the page only counts misses */
@@ -76,7 +76,7 @@ struct client_catalog {
     pthread_mutex_t lock; /* guards all fields */
     struct link_table pages, directories, singles;
     struct list by_use, all_directories, singles_by_age;
-    uint64_t *names; /* by hash: the first inode of the chain */
+    uint64_t *names; /* a hash table by parent and name: each slot has the first inode of its chain */
     uint64_t name_slots, entry_count, bytes, bytes_max;
     struct {
         bool wanted;

@@ -21,7 +21,7 @@ void client_io_collect(struct curvine_request *q);
 void client_io_start(struct curvine *cv, struct curvine_request *q); /* any thread */
 
 enum client_light_way {
-    LIGHT_DECLINED, /* nothing has happened: submit the request */
+    LIGHT_DECLINED, /* the request was not served or changed, so the caller submits it the normal way */
     LIGHT_ENDED,    /* the request has its results, and done() does not run */
     LIGHT_STARTED,  /* done() will run, on any thread of the library */
 };

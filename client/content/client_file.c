@@ -24,7 +24,8 @@ static int take_layout(struct client_inode *in, struct curvine_request *q, const
     if (q->flags & O_TRUNC && !q->created && !first)
         client_truncated(in, &q->attr, NULL);
     bool older = q->index && q->index < in->layout.index;
-    if (!first && (older || client_inode_dirty(in) || !list_empty(&in->pending.writes))) { /* our layout is newer */
+    /* Our cached layout is newer than the response's, or has our uncommitted writes, so ignore the response's. */
+    if (!first && (older || client_inode_dirty(in) || !list_empty(&in->pending.writes))) {
         client_layout_expire(in);
         return 0;
     }

@@ -420,7 +420,7 @@ void client_handle_back(struct curvine *cv, uint64_t inode, uint64_t handle)
 {
     struct client_master_call *m = cv->state != CLIENT_CLOSING ? calloc(1, sizeof(*m)) : NULL;
     if (!m)
-        return; /* the handle ends with the session */
+        return; /* no close is sent; the master closes the handle when the session ends */
     struct msg_close q = {
         .head = {.uid = geteuid(), .gid = getegid(), .pid = (uint32_t)getpid()}, .inode = inode, .handle = handle};
     client_master_call(cv, m, MSG_close, false, false, msg_close_desc(), &q,

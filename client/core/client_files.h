@@ -74,7 +74,7 @@ struct client_routes {
 };
 
 struct client_content {
-    struct client_lights *lights; /* content/client_light.c */
+    struct client_lights *lights; /* the open light files, private to content/client_light.c */
     struct client_routes routes;
     /* Data loops hold this lock for reading while they end a read of a light file, including done(). The control loop
      * holds it for writing while it cancels a request or applies notices. So those never meet a request that is half
@@ -93,7 +93,7 @@ struct client_content {
         struct rdma_budget rdma;
         void (*closed)(void *arg);
         void *closed_arg;
-    } tasks; /* transport/client_task.c */
+    } tasks; /* the state of the work that runs on other threads: transport/client_task.c */
     struct client_spares {
         struct buf stacks[2]; /* stacks of spare client_bytes *, of sizes CLIENT_CHUNK_BYTES and CLIENT_IO_MAX */
         uint64_t used_ns;
@@ -112,7 +112,7 @@ struct client_content {
         /* No uploads are expected until this time, since the master responded OUTLOOK_NONE. */
         uint64_t no_uploads_until_ns;
         uint64_t progress, progress_ns; /* the uploads' progress, and when we saw it change */
-    } space;                            /* client_space.c */
+    } space;                            /* what we know of the cluster's free space: client_space.c */
     struct curvine *cv;
     const struct client_inode_ops *ops;
     struct client_worker **workers;
@@ -123,7 +123,7 @@ struct client_content {
     struct client_retries {
         uint32_t spent;
         uint64_t refilled_ns;
-    } retries; /* client_fetch.c */
+    } retries; /* the budget that limits retries of failed reads: client_fetch.c */
     uint64_t map_version, map_requested_ns;
     uint64_t map_of_ns; /* when the current map was requested; 0: none */
     uint8_t map_digests[WORKER_MAP_DIGEST_BYTES];
@@ -133,8 +133,8 @@ struct client_content {
     char boot[UUID_STRING];  /* the boot id of this host */
 
     pthread_rwlock_t inodes_lock; /* guards changes of `inodes`, and client_inode_exists() */
-    struct link_table inodes;     /* client_inode.link */
-    struct list all_inodes;       /* client_inode.of_all */
+    struct link_table inodes;     /* the inodes by number, linked through client_inode.link */
+    struct list all_inodes;       /* the inodes as a list, linked through client_inode.of_all */
     struct list blocks;           /* client_block.lru of all inodes, in the order of their creation */
     unsigned block_count;
 
@@ -238,7 +238,7 @@ struct client_io {
     uint64_t read_ns;       /* READ, SEEK: when the operation had its result */
     union {
         uint64_t reached;          /* WRITE: the highest end of the parts that workers have acknowledged */
-        uint64_t finalized_change; /* FLUSH, FSYNC, RELEASE: the result of client_finalize_begin() */
+        uint64_t finalized_change; /* FLUSH, FSYNC, RELEASE: the last change that the operation finalizes; 0: none */
     };
     uint64_t generation;     /* FLUSH, FSYNC, RELEASE: ends when committed_generation reaches this value */
     uint32_t outstanding;    /* parts in flight */
@@ -254,7 +254,7 @@ struct client_io {
     bool gathered;      /* WRITE: the data is buffered and already acknowledged, and request is NULL */
     bool whole;         /* WRITE: the data is probably the whole file */
     bool caller_copies; /* READ, WRITE: the thread that gets the result makes the large copies */
-    bool doubted;       /* READ: the read has met damaged data, and has fetched the layout again */
+    bool doubted;       /* READ: damaged data has made the read fetch the layout again, which it does once */
     bool rewound;       /* READ: `position` was moved back, perhaps behind parts that are in flight */
     bool exact;         /* READ: fetch only the requested bytes, since neighbours are damaged */
     bool jumped;        /* READ: the read is not sequential, so it is sent with BLOCK_RANDOM */

@@ -146,7 +146,7 @@ struct client_backing *client_opening_given(struct client_holds *h, struct clien
         b = add(h, file);
     if (b) {
         b->order = max(b->order, o->order);
-        b->reporting = false; /* the release in flight is older than this call */
+        b->reporting = false; /* the file is in use again, so the release in flight must not remove its entry */
         if (b->fd < 0 && *fd >= 0) {
             struct statfs fs;
             b->on_tmpfs = fstatfs(*fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;

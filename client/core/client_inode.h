@@ -55,7 +55,7 @@ struct client_local_call {
     struct client_worker *worker;
     struct client_opening opening;
     uint64_t version, epoch; /* the version and epoch that the request named */
-    uint32_t valid;          /* block_open: the length in the request */
+    uint32_t valid;          /* for block_open: the block's length that the request named */
 };
 
 /* Whether the worker of this host keeps a copy of a clean block that another host owns: client_copy.c. */
@@ -86,7 +86,7 @@ struct client_block {
         bool shows_pages;    /* the kernel reports which pages of the file are in memory */
         uint64_t watch;      /* mask of chunks whose checksum check holds only while they stay in the page cache */
         uint64_t gone;       /* chunks of `watch` that have left the page cache, to be reported to the worker */
-        _Atomic uint32_t seen[64]; /* when each chunk was last checked: client_trust.c */
+        _Atomic uint32_t seen[64]; /* when each chunk was last checked to be in the page cache: client_trust.c */
     } trust;
     struct client_copy copy;
     uint64_t remote_until_ns; /* until this time, the block is read like a block of another host */
@@ -107,7 +107,7 @@ struct client_block {
 
 /* A range of a block that was read from a worker by message, and is cached in memory. */
 struct client_chunk {
-    struct link by_place; /* client_inode.chunk_table */
+    struct link by_place; /* the entry in client_inode.chunk_table */
     struct list lru, of_inode;
     struct list waiting;
     struct client_inode *inode;
@@ -155,7 +155,7 @@ struct client_layout {
 
 /* Counts of overwrites, for CURVINE_ONE_STATE readers: client_state.c. Any thread reads the atomic fields. */
 struct client_overwrites {
-    _Atomic uint64_t reported; /* the highest rec_layout.overwrites */
+    _Atomic uint64_t reported; /* the highest count of overwrites that the master has reported in a layout */
     _Atomic uint64_t here;     /* overwrites by this client, which are counted here before the master counts them */
     _Atomic uint64_t until_ns; /* until this time, a notice arrives before `reported` becomes outdated */
     uint64_t requested_ns;     /* `reported` was true at this time or later */
@@ -170,7 +170,7 @@ struct client_overwrites {
 /* This client's uncommitted writes to a file. A new layout must not undo them, and readers must see them. */
 struct client_pending {
     uint64_t dirty_generation, committed_generation;
-    struct list writes;            /* client_io: WRITE, in order */
+    struct list writes;            /* the unfinished writes (client_io), in order */
     uint64_t size_next;            /* the file's size after the pending writes */
     _Atomic uint64_t gathered_end; /* the file's size including buffered writes; 0: there are none. Any thread */
     struct client_master_call *grant_call, *commit_call;
@@ -248,7 +248,7 @@ struct curvine_file {
     struct buf unsent_open;  /* the open message that registers the file with the leader; may be empty */
     int flags;
     uint32_t attachment; /* the file's attachment, for cv cost; 0: not known */
-    struct list link;    /* inode.open_files */
+    struct list link;    /* the entry in the inode's list open_files */
     /* Read-ahead: where a sequential reader began; its next byte; the window's size; the end of what was requested. */
     _Atomic uint64_t began, next, window, ahead;
     _Atomic uint64_t earned;          /* bytes read since `began`, less half of the chunks that were skipped */
@@ -266,11 +266,13 @@ struct curvine_file {
     _Atomic uint64_t split_bytes;
     struct strides strides;
     uint64_t strides_end, strides_bytes; /* the end of the prefetched ranges of a strided reader; their total size */
-    uint8_t small_reads;                 /* how many reads went by message: client_read.c */
-    bool stale, reopening, refused, recalled; /* the state of the file's handle at the leader: client_reopen.c */
-    bool locked, lock_lost;                   /* a lock was taken through this file; that lock ended with the session */
-    bool append_only;                         /* the inode was append-only at the open */
-    bool released;                            /* the file's RELEASE has begun */
+    uint8_t small_reads; /* how many reads went by message; after a few, a small file is mapped instead */
+    /* The state of the handle (client_reopen.c). stale: it has yet to be reported to the leader. reopening: that
+     * request is in flight. refused: the file needs a new handle. recalled: the file counts in notices.recalled. */
+    bool stale, reopening, refused, recalled;
+    bool locked, lock_lost;   /* a lock was taken through this file; that lock ended with the session */
+    bool append_only;         /* the inode was append-only at the open */
+    bool released;            /* the file's RELEASE has begun */
     bool closing;             /* the handle is being closed: the file is not reopened, and may be freed at any time */
     bool closes_later;        /* RELEASE does not wait until the master has closed its handle */
     uint32_t errors_reported; /* client_writer.error_count when this file last reported the error */
@@ -281,7 +283,7 @@ struct curvine_file {
     struct client_saves saves;
     struct client_finalization finalization;
     struct client_opened {
-        bool checked; /* CURVINE_ONE_STATE, of a file that can change */
+        bool checked; /* the file was opened with CURVINE_ONE_STATE and can change, so reads check for changes */
         uint64_t reported, here, size;
     } state;                      /* the overwrite counts and the size at the open */
     _Atomic int users;            /* operations in flight, except RELEASE. RELEASE subtracts 1, and continues at -1 */

@@ -170,9 +170,10 @@ struct client_notices {
     /* Until this time, the kernel may cache names for which the leader sends us no notices. */
     uint64_t untracked_until_ns;
     struct client_listener *listener;
-    uint32_t checks;      /* open files whose version the leader has to confirm (layout.missed) */
-    uint32_t recalled;    /* files opened from the catalog that need a handle before we acknowledge their recall */
-    uint64_t checks_work; /* the listener's invalidation for those checked files that had changed */
+    uint32_t checks;   /* open files whose version the leader has to confirm (layout.missed) */
+    uint32_t recalled; /* files opened from the catalog that need a handle before we acknowledge their recall */
+    /* The number of the last invalidation of pages that a version check (`checks`) has queued at the listener. */
+    uint64_t checks_work;
     struct client_unacked_notices older, newer;
     _Atomic uint64_t last_notice_ns; /* when the last notice came, or some were lost. Any thread */
     struct loop_timer timer;
@@ -181,7 +182,7 @@ struct client_notices {
 /* The lease that keeps the tickets of one attachment's paths valid: client_ticket.c, wire/catalog.h. */
 struct client_path_lease {
     uint64_t state, requested_ns;
-    uint64_t leader_ns; /* the leader's clock showed no more than this at requested_ns */
+    uint64_t leader_ns; /* an upper bound of the leader's clock at the time requested_ns */
     bool renewing;
 };
 
@@ -248,9 +249,9 @@ struct curvine {
     bool acks_early;
     _Atomic uint64_t losses_reported; /* losses that a directory's fsync has reported */
     uint64_t acks_known_until_ns;     /* acks_early == false is reliable until this time */
-    uint64_t generation;              /* the generation of the master's early acknowledgements; 0: not known */
-    uint64_t changes, synced;         /* changes acknowledged so far; of these, the ones known to be durable */
-    bool lost;                        /* some changes may be lost, and no fsync has reported that */
+    uint64_t generation; /* the leader's generation; when it changes, early acknowledgements may be lost. 0: unknown */
+    uint64_t changes, synced; /* changes acknowledged so far; of these, the ones known to be durable */
+    bool lost;                /* some changes may be lost, and no fsync has reported that */
 
     struct client_provisional provisional;
     struct client_resume resume;
@@ -282,11 +283,12 @@ struct curvine {
     /* The first and the latest time in a series of grants that found no worker. */
     uint64_t refused_since_ns, refused_ns;
 
-    struct client_content *content;       /* client_files.h */
-    struct client_locks *locks;           /* lock/client_locks.h */
-    struct client_small *_Atomic small;   /* api/client_small.h; may be NULL */
-    struct client_open_cache *open_cache; /* client_open_cache.h; may be NULL */
-    struct client_local_open *local_open; /* api/client_local_open.h; NULL without the name cache */
+    struct client_content *content;     /* the state of open files and their data: client_files.h */
+    struct client_locks *locks;         /* the state of file locks: lock/client_locks.h */
+    struct client_small *_Atomic small; /* the cache of small files' content (api/client_small.h); may be NULL */
+    /* Keeps handles for reuse by later opens (client_open_cache.h); may be NULL. */
+    struct client_open_cache *open_cache;
+    struct client_local_open *local_open; /* serves opens from the catalog; NULL without the name cache */
     struct client_report *report;
 };
 

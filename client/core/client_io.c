@@ -96,6 +96,6 @@ void client_io_finish(struct client_io *io, int result)
     list_remove(&io->order);
     q->result = result;
     client_report_request(io->cv, q, 0, NULL, in->inode, io->began_ns);
-    client_io_end(io); /* io may be gone */
+    client_io_end(io); /* this call may free io */
     client_inode_unref(in);
 }

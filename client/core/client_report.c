@@ -41,8 +41,10 @@ struct op {
 
 struct client_report {
     struct shard shards[SHARDS];
-    struct op *_Atomic calls[CALL_TYPES], *_Atomic content[CURVINE_OP_COUNT]; /* any thread */
-    struct counter network, local, errors; /* local: bytes by message from a worker of this host */
+    /* Statistics by message and by operation; any thread. */
+    struct op *_Atomic calls[CALL_TYPES], *_Atomic content[CURVINE_OP_COUNT];
+    /* Bytes received by message from workers of other hosts, and of this host; the count of failed requests. */
+    struct counter network, local, errors;
     const struct client_report_mount *_Atomic mount;
     struct reporter reporter;
     struct served served;

@@ -62,7 +62,7 @@ void delegation_on_recall(struct delegations *o, uint64_t root);
 bool delegation_tick(struct delegations *o, uint64_t now_ns);
 
 struct delegation_state {
-    uint64_t logged, committed; /* numbers of changes */
+    uint64_t logged, committed; /* the numbers of the newest change in our log, and of the newest committed one */
     uint64_t directories;       /* directories that are delegated to us, or whose delegation is requested */
     uint64_t inherited;         /* directories that were delegated to the previous daemon */
 };

@@ -65,7 +65,7 @@ struct delegation_tree {
     uint64_t used_ns;
     uint32_t attachment;
     uint32_t entry;        /* the tree's index in change_log.roots */
-    uint32_t key_space;    /* as in changes_response */
+    uint32_t key_space;    /* the bytes that the store allows in a key after the root's key; 0: no known limit */
     uint32_t longest_path; /* no path below the root has more bytes */
     bool has_store;
     uint8_t replicas; /* how many of the offered workers get a new block; 0: one, and replicas cannot be marked stale */

@@ -93,7 +93,7 @@ static uint64_t end_of_writes(struct client_inode *in)
         if (io->gathered || io->request->op == CURVINE_WRITE)
             end = max(end, io->end);
     }
-    return min(end, in->pending.size_next); /* size_next no longer counts a failed write */
+    return min(end, in->pending.size_next); /* cap at size_next, which leaves out writes that have failed */
 }
 
 void client_attr_apply(struct client_inode *in, const struct curvine_attr *attr, uint32_t lease_ms, uint64_t sent_ns)

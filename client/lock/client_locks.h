@@ -21,7 +21,8 @@
 struct client_locks {
     struct curvine *cv;
     struct locks copy;
-    struct locker *self; /* our session in the copy. lock_holder.user is the file that the owner last locked through */
+    /* Our session's entry in `copy`. There, lock_holder.user is the file through which an owner last took a lock. */
+    struct locker *self;
     uint64_t round;
     bool reported; /* the leader has the current report of our locks, so requests may be sent */
     bool listed;   /* the master may have recorded that our session uses locks */

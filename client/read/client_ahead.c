@@ -186,7 +186,7 @@ struct ahead_call {
     struct client_local_call call;
     struct client_block *block;
     uint64_t chunks, began_ns;
-    uint32_t misses; /* client_ahead.misses when the call began */
+    uint32_t misses; /* the inode's count of reads that had to wait, when the call began */
     bool guess;
 };
 
@@ -407,7 +407,7 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
                 return ahead_at_owners(f, at, min(end, from + window_at_owners(f)));
             }
             if (!w && client_copy_request(in, s.block, s.offset))
-                return; /* wait for block_keep; the next read resumes the read-ahead */
+                return; /* a request for a copy on this host is pending; the next read resumes the read-ahead */
             n = w ? ahead_at_worker(in, w, &s, false) : ahead_in_memory(in, &s, min(window, share));
         }
         if (n == 0)

@@ -8,7 +8,7 @@
 struct client_question {
     uint64_t worker;
     const void *record;
-    struct buf response; /* the caller frees it */
+    struct buf response; /* the body of the worker's response; the caller frees it */
     int result;
 };
 

@@ -13,7 +13,7 @@
 
 enum provisional_use {
     PROVISIONAL_NONE,  /* no new provisional changes; only those of the previous daemon are replayed */
-    PROVISIONAL_FILES, /* closing a file waits for the journal */
+    PROVISIONAL_FILES, /* changes are provisional, but closing a file waits until the journal has them */
     /* The rename that names a new file waits for the journal, not its close. After a loss, all renames fail. */
     PROVISIONAL_COPIES,
 };

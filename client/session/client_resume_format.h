@@ -34,7 +34,7 @@ struct resume_file {
 };
 
 enum resume_stage {
-    RESUME_NEW,   /* nothing has happened, unless logged.number is set */
+    RESUME_NEW,   /* the change was not sent; it may be in the delegations' log, if logged.number is set */
     RESUME_SENT,  /* the change was sent; session, slot and sequence are valid */
     RESUME_ENDED, /* the change has ended; result, inode, handle and parent_flags are valid */
 };

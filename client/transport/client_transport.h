@@ -132,7 +132,7 @@ unsigned client_worker_map_choose(const struct client_worker_map *m, uint64_t in
 /* ---- client_pace.c: any thread ---- */
 
 enum client_outcome {
-    OUTCOME_RESPONDED, /* the response says nothing about the worker's speed */
+    OUTCOME_RESPONDED, /* the worker has responded, but the response says nothing about its speed */
     OUTCOME_FAST,
     OUTCOME_SLOW,
     OUTCOME_FAILED,

@@ -15,7 +15,7 @@ struct client_listing {
     /* Entries to request at a time, for a caller that may need no more. 0: the master chooses, and the next page is
      * requested while one is read. */
     uint32_t page_max;
-    uint32_t flags;              /* the flags of READDIR, beside CURVINE_LIST_ATTRS */
+    uint32_t flags;              /* READDIR flags that are sent in addition to CURVINE_LIST_ATTRS */
     char name[CLIENT_NAME_SIZE]; /* the name of the current entry; at first, the name to begin after */
 
     /* The current entry, valid until the next call. tag: empty without CURVINE_LIST_TAGS. */

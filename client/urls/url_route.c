@@ -84,7 +84,9 @@ struct choice {
     int route;
     struct store_name top;
     struct text directory;
-    bool hidden, unsure, ambiguous; /* why an attachment in mode fs may prevent a clear choice */
+    /* Obstacles to a clear choice. hidden: an attachment that may have the URL shows no path. unsure: one in mode fs
+     * may or may not have the URL. ambiguous: two in mode fs match, and may be different stores. */
+    bool hidden, unsure, ambiguous;
 };
 
 static void consider_attachment(struct choice *c, const struct rec_attachment *a, const struct store_name *u)

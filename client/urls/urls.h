@@ -57,10 +57,12 @@ struct curvine_urls {
     enum urls_knowledge knowledge;
     struct buf body; /* the response from which `list` borrows */
     struct msg_attachment_list_response list;
+    /* The read that failed in the outage. The outage ends when this read works, or, without a path, when the master
+     * responds. */
     struct urls_read {
         char path[sizeof(((struct curvine_place *)0)->path)];
         uint64_t offset;
-    } failed;           /* the outage ends when this read works; without a path, when the master responds */
+    } failed;
     unsigned releasing; /* files that are being closed */
 };
 

@@ -194,7 +194,8 @@ static void announce_next_overwrite(struct client_inode *in, uint64_t handle)
 static void finalization_ended(struct commit *c, struct curvine_file *finalizer)
 {
     finalizer->finalization.reported = c->finalized;
-    announce_next_overwrite(c->in, c->handle); /* again, since a grant may have overtaken the commit */
+    /* Do this again, since a grant may have allowed an overwrite while the commit was in flight. */
+    announce_next_overwrite(c->in, c->handle);
 }
 
 static void on_commit(struct client_master_call *m, int result)
@@ -303,7 +304,7 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
     in->writer->commit_generation = in->pending.dirty_generation;
     const uint64_t size = client_size_to_commit(in);
     if (c->recount || in->writer->gather.count || size < in->layout.size)
-        client_dirty(in); /* another commit follows */
+        client_dirty(in); /* this commit does not cover everything, so another one must follow */
     in->layout.reported_bytes = in->layout.fresh_bytes;
     c->closing = c->all && in->pending.writes.next == &in->pending.writes ? closing : 0;
     struct msg_write_commit q = {

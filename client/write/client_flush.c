@@ -42,9 +42,10 @@ struct client_sync {
         struct loop_timer timer;
         struct client_sync *sync;
         uint64_t worker, boot, sent_ns;
-        uint32_t first, end;     /* the range of blocks that the message names */
-        bool more;               /* another message follows */
-        uint64_t named, refused; /* hashes of the named blocks' epochs, and of the refused ones; 0: none */
+        uint32_t first, end; /* the range of blocks that the message names */
+        bool more;           /* another message follows */
+        /* Hashes of the blocks' epochs in the current message, and in the last one that the worker refused; 0: none. */
+        uint64_t named, refused;
         enum client_unsynced why;
         int result;
     } calls[];
@@ -456,7 +457,7 @@ static bool close_handle(struct client_io *io)
     }
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
-        return false; /* the handle ends with the session */
+        return false; /* no memory to send a close; the master closes the handle when the session ends */
     struct msg_close q = {.inode = in->inode, .handle = handle};
     client_head(in, &q.head);
     m->user = io;

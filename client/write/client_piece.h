@@ -19,7 +19,7 @@ struct piece_send {
 };
 
 struct client_piece {
-    struct list link; /* client_inode.pieces */
+    struct list link; /* the entry in the inode's list of pieces */
     struct client_inode *in;
     struct client_io *io; /* NULL: the piece moves inline content to block 0 */
     struct client_bytes *bytes;

@@ -56,7 +56,7 @@ static void close_old(struct client_inode *in, uint64_t handle)
 {
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
-        return; /* the handle ends with the session */
+        return; /* no memory to send a close; the master closes the handle when the session ends */
     struct msg_close q = {.inode = in->inode, .handle = handle};
     client_head(in, &q.head);
     client_master_call(in->cv, m, MSG_close, false, false, msg_close_desc(), &q, UINT64_MAX, on_old_closed);
@@ -267,7 +267,7 @@ static void on_report_done(struct rpc_call *call, int result, const struct rpc_f
 {
     struct curvine *cv = container_of(call, struct curvine, report_call);
     if (result == -CV_DEADLINE || result == -CV_BUSY || result == -CV_REPLAY_FIRST)
-        cv->content->report_done = true; /* the next renewal retries */
+        cv->content->report_done = true; /* send the message again after the session's next renewal */
     else
         report_done(cv);
 }

@@ -22,7 +22,7 @@ static bool appends(const struct curvine_request *q)
 static void write_end(struct client_io *io)
 {
     struct client_inode *in = io->inode;
-    if (io->request->op == CURVINE_WRITE && io->end) { /* place_write() has run */
+    if (io->request->op == CURVINE_WRITE && io->end) { /* io->end is 0 until place_write() has chosen the offset */
         uint64_t from = io->end - io->request->value.n;
         /* A failed append counts only from the size on, since a retry appends there. */
         bool goes_on_later = io->error && appends(io->request);

@@ -92,13 +92,13 @@ struct client_writer {
     struct client_inode *inode;
 
     /* The state of writing: client_write.c, client_piece.c. */
-    struct list pieces; /* client_piece, in order */
+    struct list pieces; /* the inode's unfinished pieces (client_piece), in order */
     /* WRITEs (client_io) that wait for a truncation, or for inline content to move to block 0. */
     struct list write_waiting;
     struct list waiter; /* links the inode into client_content.write_waiters while it waits for memory */
     uint64_t sequence;
     uint32_t grant_next;     /* the block after the last grant */
-    bool grant_renews;       /* grant_call has GRANT_RENEW */
+    bool grant_renews;       /* the grant in flight requests a new epoch for its first block (GRANT_RENEW) */
     bool commit_after_grant; /* a commit was refused, perhaps because of the grant in flight */
     uint64_t grant_handle;
     uint64_t grant_deadline_ns; /* the deadline of grant_call, as last seen */
@@ -133,8 +133,8 @@ struct client_writer {
     uint64_t committed_size;        /* the size in the last commit that was sent */
     bool preallocated;              /* fallocate has extended the file since it was opened for writing */
     struct curvine_file *finalizer; /* the file that the commit in flight finalizes; may be NULL */
-    bool loss_unreported;           /* a file inherited from a dead daemon may have to send COMMIT_LOST */
-    uint64_t closed_handle;         /* the handle that a commit has closed */
+    bool loss_unreported;           /* a dead daemon may have lost writes, and the master has yet to get COMMIT_LOST */
+    uint64_t closed_handle;         /* the handle that a commit has closed, so its RELEASE sends no separate close */
     unsigned counting;              /* requests for hole counts in flight; the commit follows them */
     uint32_t count_next;            /* the first block whose holes were not requested yet */
     int error;                      /* the newest loss of data, whichever file wrote it: see client_error() */
