@@ -116,7 +116,7 @@ struct cvfs_request {
         _Atomic uint64_t inode, offset, end;
         _Atomic uint8_t state;
     } locked;         /* the pages that the request keeps locked: cvfs_locked.c */
-    uint8_t first;    /* the first byte of a file that is being opened */
+    uint8_t first;    /* the buffer for the one byte that an open reads to check that the file is readable */
     uint64_t scratch; /* for the handler's use: the flags of an OPEN, the offset of a READDIR, ... */
     uint64_t requested_ns;
     bool as_root; /* the request is sent as root, since the kernel would run it whatever the caller's rights */
@@ -140,8 +140,9 @@ struct cvfs_channel {
     uint32_t idle_count;
     /* The memory of all slots beyond their heads: the limit, in use, and kept unused (cvfs_request.c). */
     uint64_t budget_bytes, needed_bytes, spare_bytes;
-    uint64_t writing_bytes;                       /* the part of needed_bytes that WRITEs have */
-    const struct cvfs_request *_Atomic paused_by; /* a WRITE after which no thread reads requests for a while */
+    uint64_t writing_bytes; /* the part of needed_bytes that WRITEs have */
+    /* The WRITE that has brought writing_bytes to its limit, and so has paused the reading of requests. */
+    const struct cvfs_request *_Atomic paused_by;
     uint64_t paused_until_ns;
     _Atomic bool holding; /* the daemon is about to be replaced, so new writes wait */
     struct list held;
@@ -185,7 +186,8 @@ struct cvfs_locks {
  * daemon/cvfs_closes.c. */
 struct cvfs_closes {
     struct client_closes requested;
-    enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where the search for closes is now */
+    /* Where the search looks now: in the kernel's queue, at the threads that read it, or among our running requests. */
+    enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place;
     uint32_t passes, background;
     /* Each thread's counters at the moment when the kernel's queue was found empty. */
     uint32_t dispatch_seqs[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX];

@@ -43,7 +43,7 @@ struct cvfs_init_in {
     uint32_t major, minor;
     uint32_t max_readahead;
     uint32_t flags;
-    uint32_t flags2; /* valid with CVFS_INIT_EXT */
+    uint32_t flags2; /* more feature flags; valid if `flags` has CVFS_INIT_EXT */
     uint32_t unused[11];
 };
 

@@ -20,7 +20,7 @@ struct cvfs_closer {
     _Atomic bool unflushed;
     _Atomic bool has_written;
     _Atomic bool truncated;  /* the file was truncated or created through this handle */
-    _Atomic bool is_program; /* the handle's syncs do not come from an NFS server */
+    _Atomic bool is_program; /* a sync of this handle came from an ordinary program, not from an NFS server */
     /* The opener has closed a descriptor; a mapping has written since the last finalization. */
     _Atomic bool closed, mapped;
     /* Where the handle's only write ended, if that write just set the size (CVFS_WRITES_STRETCH); else 0. */

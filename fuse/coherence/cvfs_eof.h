@@ -65,7 +65,7 @@ struct cvfs_eof {
 
     /* A READ that arrives before one of the next two times may have begun before the kernel's last update of the
      * attributes. The kernel would then ignore the size that it shows. */
-    uint64_t updated_until_ns; /* set when a call of this host updates the attributes */
+    uint64_t updated_until_ns; /* the first such time: CVFS_STALL_NS after this host's last call that updated them */
     /* Set when we invalidate the attributes. It becomes 0 when a drop of all pages ends with no newer invalidation,
      * because the kernel's drop waits for the READs that began before it. */
     uint64_t invalidated_until_ns;

@@ -31,7 +31,8 @@
 struct work {
     struct list link;
     uint64_t inode, offset, number;
-    uint64_t queued_ns, partial_ns; /* partial_ns: when an invalidation that skips locked pages may begin */
+    /* When the work was queued, and when an invalidation that skips locked pages may begin. */
+    uint64_t queued_ns, partial_ns;
     uint64_t expires_ns; /* when the name's entry expires. Without a name, the request only waits until then */
     bool begun;
     bool follows_access; /* the work updates the read-only flag (cvfs_access.h), and invalidates nothing */
@@ -477,7 +478,7 @@ void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)
 uint64_t cvfs_forget_content(struct cvfs *fs, uint64_t inode, uint64_t size)
 {
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    invalidate_attributes(fs, inode, e); /* at once, although the queued invalidation of pages does so too */
+    invalidate_attributes(fs, inode, e); /* do not wait for the queued invalidation of pages, which drops them too */
     const bool lowers = e && size < e->size_max;
     cvfs_node_unlock(&fs->nodes, inode);
     return queue(fs, &(struct work){.inode = inode, .lowers = lowers}, TEXT(""));

@@ -31,7 +31,7 @@ struct cvfs_forget_queue {
     unsigned thread_count;
     pthread_mutex_t lock;   /* guards the fields below */
     struct list work;       /* the unfinished work, in order */
-    uint64_t queued, ended; /* counts of work so far */
+    uint64_t queued, ended; /* how many pieces of work were queued so far, and how many have ended */
     uint64_t left_out_ns;   /* by this time all names have expired that did not fit into the queue */
     bool stopping;
 };

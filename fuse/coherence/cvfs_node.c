@@ -40,7 +40,7 @@ struct cvfs_node {
     uint8_t truncations;  /* truncations by this host that have no response yet */
     uint16_t uncached;    /* the kernel may not cache the directory's attributes from this many more responses */
     uint32_t truncator;   /* the caller of the last truncation; 0: it is unknown, or there are several */
-    uint64_t truncated_by_ns; /* see cvfs_node_truncated_by_ns() */
+    uint64_t truncated_by_ns; /* by this time the kernel has applied this host's last truncation; 0: it has already */
 };
 static_assert(sizeof(struct cvfs_node) <= 88, "with its entry in the catalog, a file takes under 200 bytes");
 

@@ -38,7 +38,7 @@
 
 struct curvine_attr;
 
-struct cvfs_node; /* cvfs_node.c */
+struct cvfs_node; /* opaque; defined in cvfs_node.c */
 struct cvfs_size_row;
 
 struct cvfs_nodes {
@@ -50,7 +50,7 @@ struct cvfs_nodes {
         struct cvfs_size_row *sizes;
         uint32_t bucket_count, count, idle;
         _Atomic uint32_t removed, uncached; /* counts of the entries for removed and for uncached directories */
-        struct list writes;                 /* struct cvfs_page_write */
+        struct list writes;                 /* the running writes through the page cache (struct cvfs_page_write) */
         _Atomic uint32_t write_count;
     } shards[CVFS_NODE_SHARDS];
 };

@@ -29,13 +29,13 @@ struct cvfs_sizes {
     /* The kernel is older than Linux 5.16. It rarely lowers its size after a short READ, and it reads the page
      * behind the file's end. */
     bool is_old_kernel;
-    _Atomic bool is_leaving; /* a READ that we would refuse is left to the next daemon */
+    _Atomic bool is_leaving; /* the daemon is being replaced, so a READ that we would refuse is left to the next one */
     _Atomic bool has_failed; /* the last probe has not reached the mount */
     _Atomic bool has_warned; /* a probe's failure was logged */
     pthread_mutex_t lock;    /* guards the fields below */
     pthread_cond_t finished;
     struct list jobs, reads;
-    uint32_t unfinished, requests; /* all jobs; those for which a request waits */
+    uint32_t unfinished, requests; /* the count of unfinished jobs, and of those for which a kernel request waits */
     enum cvfs_probing probing;
     struct cvfs_size_thread {
         struct cvfs *fs;

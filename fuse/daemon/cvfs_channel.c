@@ -35,7 +35,7 @@ static void connection_ended(struct cvfs *fs, int error)
 
 static void dispatch(struct cvfs_request *r, size_t n)
 {
-    atomic_fetch_add_explicit(&r->refs, 1, memory_order_relaxed); /* the operation's reference */
+    atomic_fetch_add_explicit(&r->refs, 1, memory_order_relaxed); /* a reference held until r has its response */
     cvfs_dispatch(r, n);
     cvfs_request_settle(r, n);
 }
@@ -84,7 +84,8 @@ static bool serve(struct cvfs_thread *t)
     }
     if (n > BULK_BYTES) {
         cvfs_readers_call(readers, clock_ns());
-    } else if (fs->channel.thread_count > 2) { /* with only two cores, the callers need one of them */
+    } else if (fs->channel.thread_count > 2) {
+        /* Several callers wake more threads. With two cores we skip this, since the callers need one of them. */
         cvfs_readers_note_caller(readers, ((const struct fuse_in_header *)(void *)(r->slot + CVFS_WRITE_AT))->pid);
     }
     loop_help_begin();

@@ -227,7 +227,7 @@ static void release_held_writes(struct cvfs *fs)
     for (struct list *e; (e = list_pop_front(&held));) {
         struct cvfs_request *r = list_entry(e, struct cvfs_request, link);
         r->held = false;
-        atomic_fetch_add(&r->refs, 1); /* the dispatcher's reference */
+        atomic_fetch_add(&r->refs, 1); /* hold r while this thread runs it, since its response drops a reference */
         cvfs_run(r);
         cvfs_request_unref(r);
     }

@@ -57,7 +57,8 @@ struct cvfs_dir {
     struct cvfs_lister *lister; /* prefetches the following pages; may be NULL */
     /* The early first page (wire/early_page.h); count 0: none. Its cookies follow CVFS_DOT_COOKIE. */
     struct cvfs_page early;
-    char passed[UINT8_MAX]; /* the name after which to list when a page had only early names: see cvfs_dir_passes() */
+    /* The last name of a page that only repeated `early`; the listing continues after this name. */
+    char passed[UINT8_MAX];
 
     /* The log of the names that the cookies stand for. */
     struct buf log; /* each name has a u8 length */

@@ -22,7 +22,8 @@
 
 struct cvfs_atimes {
     struct curvine *client;
-    bool files, directories, strict; /* which reads count */
+    /* Whether reads update the atime of files, and of directories; strict: strictatime rather than relatime. */
+    bool files, directories, strict;
     pthread_t thread;
     pthread_mutex_t lock; /* guards the fields below */
     pthread_cond_t changed;

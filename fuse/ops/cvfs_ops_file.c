@@ -449,7 +449,7 @@ void cvfs_op_release(struct cvfs_request *r)
     struct cvfs_handle *h = cvfs_file_handle(r, in->fh);
     if (!h)
         return;
-    IO_RECEIVED(); /* the kernel sends RELEASE after the last response to a READ */
+    IO_RECEIVED(); /* tells ThreadSanitizer that the kernel sends RELEASE after the last response to a READ */
     begin(r, CURVINE_RELEASE);
     cvfs_node_returned(&r->fs->nodes, h->inode, (uint32_t)in->fh | CVFS_CALLER_HANDLE);
     r->q.flags = CLIENT_RELEASE_UNAWAITED;
@@ -618,7 +618,7 @@ static void written_through_pages(struct cvfs_request *r)
     cvfs_node_write_end(&r->fs->nodes, &r->write);
     for (struct list *e; (e = list_pop_front(&r->write.reads));) {
         struct cvfs_request *read = list_entry(e, struct cvfs_request, link);
-        atomic_fetch_add(&read->refs, 1); /* the dispatcher's reference */
+        atomic_fetch_add(&read->refs, 1); /* hold the READ while this thread runs it */
         read->then(read);
         cvfs_request_unref(read);
     }

@@ -104,11 +104,12 @@ void cvfs_op_setlk(struct cvfs_request *r)
 void cvfs_locks_wait(struct cvfs_request *w)
 {
     struct cvfs_locks *s = &w->fs->locks;
-    atomic_fetch_add(&w->refs, 1); /* the dispatcher's reference */
+    atomic_fetch_add(&w->refs, 1); /* hold w while this thread runs it, since its response drops a reference */
     pthread_mutex_lock(&s->lock);
     if (s->stopping) {
         respond(w, -ENOTCONN);
-    } else if (w->in->opcode == FUSE_SETLK) { /* the previous daemon had taken the lock, so only the pages remain */
+    } else if (w->in->opcode == FUSE_SETLK) {
+        /* The previous daemon has taken the lock already, so what remains is to drop the kernel's cached pages. */
         w->q.inode = cvfs_inode_of(w->fs, w->in->nodeid);
         drop_pages(w, true);
     } else if (begin(w, CURVINE_LOCK_WAIT)) {

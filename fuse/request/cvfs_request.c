@@ -257,7 +257,7 @@ static void submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r),
     if (for_parent)
         client_submit_parent(fs->client, &r->q);
     else if (!is_repeated && client_submit_anywhere(fs->client, &r->q))
-        ; /* then() may have run, and submitted the next step */
+        ; /* the call has submitted r; then() may already have run and submitted the next step */
     /* Only the first step needs the record against repetition; later steps may safely run twice. */
     else if (first && r->record)
         client_submit_once(fs->client, &r->q, &r->record->change);

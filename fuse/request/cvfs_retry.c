@@ -275,7 +275,8 @@ static int result_for_removed(struct cvfs_request *r)
     case CURVINE_UNLINK:
     case CURVINE_RMDIR:
     case CURVINE_RENAME: return cvfs_retry_is_active(r) ? -ENOENT : -ESTALE;
-    case CURVINE_READDIR: return r->q.inode == r->fs->root ? -ESTALE : -ENOENT; /* libc takes ENOENT for the end */
+    /* libc treats ENOENT from readdir as the end of the listing. */
+    case CURVINE_READDIR: return r->q.inode == r->fs->root ? -ESTALE : -ENOENT;
     case CURVINE_READLINK: return read_pinned_target(r);
     case CURVINE_GETATTR:
     case CURVINE_SETATTR:

@@ -13,7 +13,9 @@ struct cvfs_child {
     int program_fd; /* the daemon's program, even if an upgrade has replaced the file; -1: not known */
     pid_t pid;      /* the daemon's process; 0: it is not our child */
     unsigned silent_s;
-    bool approved, ready, leaving, stopping, hung; /* the states that the daemon has reported; hung: we killed it */
+    /* approved: the new program has passed its check. ready, leaving, stopping: the daemon has reported that state.
+     * hung: we killed the daemon because it hung. */
+    bool approved, ready, leaving, stopping, hung;
 };
 
 #define CVFS_NO_CHILD ((struct cvfs_child){.fd = -1, .program_fd = -1})

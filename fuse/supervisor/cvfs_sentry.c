@@ -118,7 +118,7 @@ struct cvfs_sentry *cvfs_sentry_free(struct cvfs_sentry *s)
     if (!s)
         return NULL;
     close_fd(s->pipe_fd);
-    (void)pthread_mutex_unlock(&s->alive); /* EPERM if the start has failed */
+    (void)pthread_mutex_unlock(&s->alive); /* fails harmlessly with EPERM if the sentry never started */
     munmap(s, sizeof(*s));
     return NULL;
 }

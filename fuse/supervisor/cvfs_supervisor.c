@@ -49,7 +49,7 @@ struct supervisor {
     char program[PATH_MAX];
     unsigned absent_s, visitor_s, crashes;
     uint64_t crashes_since_ms;
-    uint64_t expired_ms; /* the last end of a lease at which we dropped pages */
+    uint64_t expired_ms; /* the lease end for which we last dropped the kernel's pages, so we drop them once */
 };
 
 static bool has_mount(const struct supervisor *s)
