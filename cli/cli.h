@@ -53,10 +53,10 @@ struct cli;
 struct cli_command {
     const char *group;   /* the heading under which help lists the command */
     const char *name;    /* "config check": one or two words */
-    const char *args;    /* "[FILE]" */
+    const char *args;    /* the command's arguments as help shows them, such as "[FILE]" */
     const char *summary; /* a one-line description for help */
     const struct flag_row *flags;
-    const char *examples; /* lines that run as they are */
+    const char *examples; /* example command lines for help, which must run unchanged */
 };
 
 /* The help group of older command names. They still work, but help recommends other commands for the same job. */
@@ -83,7 +83,7 @@ struct cli {
     bool no_colour; /* the user has turned colours off, which also applies to the progress line on stderr */
     bool verbose;
     uint64_t timeout_ms;                     /* --timeout; 0: not given, so the command's default applies */
-    const char *config_path, *dir, *masters; /* NULL: not given */
+    const char *config_path, *dir, *masters; /* the values of the global flags; NULL: the flag was not given */
     const char **sets;                       /* the values of --set */
     uint32_t n_sets;
 

@@ -92,7 +92,8 @@ struct out *cli_flow(struct cli *cli, const struct out_column *columns, uint32_t
 void cli_abandon(struct out *o)
 {
     if (out_begun(o))
-        (void)out_print(o, stdout, OUT_TABLE, false); /* a table that has begun keeps its form */
+        /* OUT_TABLE is ignored: a table that has begun to print keeps its format. */
+        (void)out_print(o, stdout, OUT_TABLE, false);
     out_free(o);
 }
 

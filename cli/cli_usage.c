@@ -82,7 +82,7 @@ int cli_unknown(struct cli *cli, char **words)
         memcpy(first[n], c->name, length);
         first[n][length] = 0;
         nearest_offer(&near, first[n]);
-        n += near.word == first[n]; /* the copied word is kept only if it is the suggestion */
+        n += near.word == first[n]; /* keep this slot of `first` if the best suggestion so far points to it */
     }
     print_text(stderr, "cv: unknown command '%s%s%s'", words[0], member ? " " : "", member ? words[1] : "");
     if (advice)

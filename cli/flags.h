@@ -22,7 +22,7 @@ struct flag_row {
     const char *letters; /* the flag's short letters, of which help shows the first; NULL ends a table */
     const char *name;    /* the long name; NULL: the row is a note, or has letters that do nothing */
     const char *value;   /* the value's name in help, such as "FILE"; NULL: the flag takes no value */
-    const char *help;    /* NULL: the flag is hidden */
+    const char *help;    /* the flag's description in help; NULL: help does not show the flag */
 
     int (*parse)(const char *value, uint64_t *ret); /* NULL: the value is text */
     uint64_t least, most;

@@ -15,7 +15,8 @@
 struct schedule_status {
     struct buf body;
     struct msg_cluster_status_response status;
-    struct rec_node_info backup, drill, problem; /* the leader's status of each: see master/watch/master_watch.h */
+    /* The leader's status entries for backups, for restore drills, and for an overdue backup or a failed drill. */
+    struct rec_node_info backup, drill, problem;
 };
 
 static void schedule_status_fini(struct schedule_status *s)

@@ -11,7 +11,7 @@
 
 struct backup_entry {
     char name[BACKUP_NAME_SIZE];
-    uint64_t made_ms;     /* when the backup was made: since 1970, in whole seconds */
+    uint64_t made_ms;     /* when the backup was made, in ms since 1970; precise to a second */
     uint64_t index;       /* the index of the backup's last log entry */
     uint32_t incarnation; /* the incarnation of the backup's log; 0: its manifest was not read */
     bool whole;           /* the backup has its manifest, which is written last */

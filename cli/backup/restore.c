@@ -93,7 +93,7 @@ int restore_found_node(const struct restore *x)
     int r = process_run(restore);
     if (x->drill)
         return r ?: process_run(format);
-    r = r < 0 ? r : chown_tree(d->master); /* before the format, which checks this directory as its owner */
+    r = r < 0 ? r : chown_tree(d->master); /* formatting comes next, and checks this directory as its new owner */
     r = r < 0 ? r : process_run(format);
     return r < 0 ? r : chown_tree(d->journal);
 }

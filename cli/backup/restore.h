@@ -30,7 +30,7 @@ struct restore {
     char from[BACKUP_PATH_SIZE]; /* the local directory with the backup's files */
     struct manifest manifest;
     struct backup_facts facts, later;
-    const char *later_name;  /* the source of `later`, a newer state than the backup's; NULL: none is known */
+    const char *later_name;  /* names the newer state in x->later: a backup or the running cluster; NULL: none */
     struct buf valid, ended; /* the comma-separated keys that stay valid, and that are revoked */
     enum access_mode access;
     bool in_use; /* this host's directories are in use, or the cluster runs */

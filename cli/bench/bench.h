@@ -65,7 +65,7 @@ void bench_library_init(struct bench_library *l, struct curvine *cv, uint64_t di
 
 struct bench_options {
     uint64_t threads, files, runs, big_bytes, small_bytes, block_bytes;
-    uint32_t groups; /* a bit for each name of --only */
+    uint32_t groups; /* the groups of tests that run, a bit each; --only selects them */
     bool direct;
     const char *save;
 };
@@ -106,7 +106,7 @@ struct bench_thread {
 
 /* The steps of a test's threads. begin and end count towards its time, but are not operations. */
 struct bench_steps {
-    int (*begin)(struct bench_thread *t); /* may be NULL */
+    int (*begin)(struct bench_thread *t); /* prepares a thread for the test; may be NULL */
     int (*step)(struct bench_thread *t, uint64_t i);
     int (*end)(struct bench_thread *t); /* runs after a successful begin(); may be NULL */
     bool no_buffer;                     /* the step needs no buffer from the thread */

@@ -28,7 +28,7 @@ int bench_store_delete(struct bench_store *s);
 /* --- bench_network.c: the workers that have a cached file, over TCP, also on this host. stat is a ping. */
 struct bench_network {
     struct bench_target target;
-    struct query_client *query_client; /* for pings */
+    struct query_client *query_client; /* sends the pings that measure the network */
     struct buf blocks;
     uint32_t timeout_ms;
 };

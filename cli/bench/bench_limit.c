@@ -124,7 +124,7 @@ struct bench_limit bench_limit_find(const struct buf *before, const struct buf *
     struct bench_limit limit = {""};
     uint64_t most_ns = 0;
     for (size_t i = 0; i < after->n / sizeof(*is); i++) {
-        uint64_t busy_ns = is[i].busy_ns; /* for a new thread, all its busy time counts */
+        uint64_t busy_ns = is[i].busy_ns; /* a thread that `before` lacks counts with its whole busy time */
         for (size_t k = 0; k < before->n / sizeof(*was); k++)
             busy_ns -= was[k].key == is[i].key ? min(was[k].busy_ns, busy_ns) : 0;
         if (busy_ns > most_ns) {

@@ -12,8 +12,8 @@ enum health_code {
 };
 
 struct health_row {
-    const char *code;  /* "WORKER_DOWN" */
-    const char *state; /* "DOWN", "DEGRADED", "NOTICE" */
+    const char *code;  /* the name of the health code, such as "WORKER_DOWN" */
+    const char *state; /* the code's severity: "DOWN", "DEGRADED" or "NOTICE" */
     const char *summary;
     const char *explanation; /* paragraphs, each ended by a newline but the last */
 };

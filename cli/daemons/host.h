@@ -22,7 +22,7 @@ enum host_state {
 struct passwd;
 
 struct host_daemon {
-    const char *name;    /* "journal" */
+    const char *name;    /* the daemon's short name, such as "journal" */
     const char *program; /* "cv-journal", also the name of its unit */
     enum host_state state;
     char dir[4096]; /* the daemon's (first) data directory */

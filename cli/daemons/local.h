@@ -27,7 +27,7 @@
 
 struct local_daemon {
     char name[24];       /* "journal", "journal-2": its folder and its log's name */
-    const char *program; /* "cv-journal" */
+    const char *program; /* the daemon's executable, such as "cv-journal" */
     unsigned node;       /* the node's number, from 1, which selects its configuration */
 };
 

@@ -20,7 +20,7 @@
 struct trial {
     char name[280]; /* "worker HOST:PORT" */
     union {
-        struct msg_attachment_update leader; /* an update that changes nothing */
+        struct msg_attachment_update leader; /* an update that changes nothing, sent to test the leader's access */
         struct msg_store_check worker;
     } message;
     struct question question;

@@ -10,8 +10,8 @@
 #include "cli/host/mounts.h"
 
 struct doctor_dir {
-    const char *section; /* "worker" */
-    const char *program; /* "cv-worker" */
+    const char *section; /* the daemon's section of curvine.yaml, such as "worker" */
+    const char *program; /* the daemon's executable, such as "cv-worker" */
     bool first;          /* this is its daemon's first data directory */
     bool chosen;         /* the configuration names the directory; otherwise it is the default */
     char path[4096];

@@ -69,7 +69,8 @@ void doctor_check_limits(struct doctor *d)
     if (!config)
         return;
     doctor_host_dirs(d, config, check);
-    if (!d->seen && is_local(d)) { /* check what a daemon would inherit; it raises its file limit as cv has */
+    /* No daemon was inspected, so check cv's own limits, which a daemon that cv starts would inherit. */
+    if (!d->seen && is_local(d)) {
         struct rlimit files, locked;
         getrlimit(RLIMIT_NOFILE, &files);
         getrlimit(RLIMIT_MEMLOCK, &locked);

@@ -48,11 +48,11 @@ static const struct {
 };
 
 struct node {
-    enum rpc_role role; /* RPC_CLIENT: this host */
-    uint64_t id;        /* 0: not known */
+    enum rpc_role role; /* the kind of node; RPC_CLIENT stands for the host on which cv runs */
+    uint64_t id;        /* the node's id; 0: not known */
     char address[256];  /* where other nodes reach this one; "": nowhere */
     char name[280];
-    const char *probe_at; /* where the node takes probe requests; NULL: it probes nobody */
+    const char *probe_at; /* where this node takes requests to test its connections; NULL: it gets none */
 
     /* The nodes that this node probes. */
     struct node *targets[PROBE_TARGETS_MAX];

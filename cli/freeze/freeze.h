@@ -21,7 +21,7 @@
 struct freeze_set {
     struct cli *cli;
     struct curvine *cv;
-    char path[PATH_MAX];              /* "/data" */
+    char path[PATH_MAX];              /* the data set's path in the namespace, such as "/data" */
     struct wire_list attachments;     /* all attachments. This field and the next borrow from `list` */
     struct rec_attachment attachment; /* the attachment at `path` */
     struct buf list;
@@ -39,14 +39,15 @@ int freeze_set_fail(struct freeze_set *s, int r, const char *what, const char *p
 
 struct freeze_comparison {
     bool takes;                /* import the differences, rather than only report them */
-    struct progress *progress; /* counts the files: as work to do if `takes` is set, or else as done */
+    struct progress *progress; /* counts the files: as remaining work with `takes`, otherwise as finished work */
     /* Called for each difference whose name the master reports, on any thread. It may be NULL. */
     void (*each)(struct freeze_comparison *c, const struct rec_store_change *change, const char *path);
     /* The results of the comparison. */
     uint64_t differences, left_out;
-    uint64_t unnamed_losses; /* changed or deleted files that each() did not get */
-    uint64_t newest_ns;      /* see MSG compare_response */
-    char where[PATH_MAX];    /* the path of the error, or of one difference */
+    uint64_t unnamed_losses; /* changed or deleted files that were counted, but not reported by name */
+    /* In a freeze with a history: the store's time of the newest write or deletion that the listings have seen. */
+    uint64_t newest_ns;
+    char where[PATH_MAX]; /* the path of the error, or of one difference */
 };
 int freeze_compare(struct freeze_set *s, struct freeze_comparison *c);
 

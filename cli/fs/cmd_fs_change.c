@@ -292,7 +292,7 @@ int cmd_fs_ln(struct cli *cli, int argc, char **argv)
     struct curvine *cv cleanup(curvine_closep) = NULL;
     int status = symbolic ? CLI_OK : cli_path(cli, argv[0], &existing);
     if (symbolic && existing[0] == ':')
-        existing++; /* the link's target is an absolute path of the namespace */
+        existing++; /* drop the colon of ":/path", so that the symlink's target is "/path" */
     if (status == CLI_OK)
         status = cli_path(cli, argv[1], &path);
     if (status == CLI_OK)

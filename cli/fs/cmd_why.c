@@ -57,7 +57,7 @@ enum way {
 };
 
 static const struct {
-    const char *from; /* the source's name; it must not change, since scripts compare it */
+    const char *from; /* where the bytes are read from, as printed; scripts compare this word, so it must not change */
     const char *text;
 } ways[WAYS] = {
     [WAY_ZEROS] = {"zeros", "never written, so nothing is read"},
@@ -570,7 +570,7 @@ static bool find_attachment(const struct msg_attachment_list_response *list, uin
     uint32_t longest = 0;
     bool found = false;
     rec_for_each (attachment, m, &list->attachments) {
-        uint32_t n = m.path.n > 1 ? m.path.n : 0; /* the root's path "/" counts as empty */
+        uint32_t n = m.path.n > 1 ? m.path.n : 0; /* for the root "/", the prefix is empty, so that any path matches */
         bool below = strncmp(path, m.path.p, n) == 0 && (path[n] == '/' || !path[n]);
         if (id ? m.attachment != id : !below || n < longest)
             continue;

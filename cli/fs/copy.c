@@ -35,7 +35,7 @@ struct file {
     struct side from, to;
     uint64_t size, mtime_ns;
     uint32_t mode;
-    bool opened; /* set before other threads begin to work on the file */
+    bool opened; /* the first thread has tried to open the file, so later threads skip that step */
     /* Any thread may use the fields below. */
     _Atomic uint64_t next;    /* the next part to take */
     _Atomic unsigned users;   /* threads that work on the file, or will */

@@ -145,7 +145,7 @@ int owner_parse(const char *s, uint32_t *ret_uid, uint32_t *ret_gid, char *why, 
  * files or queries a server. */
 struct known_name {
     uint32_t id;
-    char name[60]; /* "": not looked up */
+    char name[60]; /* the name of the user or group; "": not looked up yet */
 };
 
 static const char *find_user(uint32_t uid)

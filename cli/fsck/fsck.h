@@ -35,7 +35,7 @@ extern const struct fsck_kind {
 
 struct fsck_finding {
     struct rec_fsck_row row; /* the damaged row, in the form that MSG fsck_repair takes */
-    const char *path;        /* ":/a/b"; NULL: not known */
+    const char *path;        /* the path of the damaged file or directory, such as ":/a/b"; NULL: not known */
     uint64_t worker;         /* the worker that has the damage; 0: it is in the metadata */
     struct rec_block block;
     char detail[128 + ERROR_TEXT_SIZE]; /* sized for a worker's address and its error */
@@ -51,7 +51,7 @@ struct fsck_findings {
 struct fsck {
     struct cli *cli;
     struct curvine *cv;
-    const char *path; /* ":/a" */
+    const char *path; /* the path at which the check begins, such as ":/a" */
     uint32_t inspect; /* bits of enum inspect_flag */
     unsigned jobs;
     bool repair, delete_lost, accept_stale, yes;
@@ -75,7 +75,7 @@ struct fsck {
         struct fsck_findings found;
         uint64_t left_out;            /* findings beyond the limit of the list */
         bool has[FSCK_UNCHECKED + 1]; /* which severities occurred, including the findings left out */
-        bool has_saved;               /* a file cannot be read, but its bucket has it */
+        bool has_saved;               /* some file cannot be read here, but has a copy in its bucket */
     } pass;
 };
 

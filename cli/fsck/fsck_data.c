@@ -376,8 +376,8 @@ int fsck_data_check(struct fsck *k, const char *directory, const struct wire_lis
 {
     struct buf inodes cleanup(buf_fini) = {0};
     size_t workers = k->pass.map.count, i = 0;
-    bool *holders cleanup(freep) =
-        calloc((rows->count + 1ul) * workers + 1, sizeof(bool)); /* the extra row stays empty */
+    /* The extra row stays all false. The files that cannot be cached share it. */
+    bool *holders cleanup(freep) = calloc((rows->count + 1ul) * workers + 1, sizeof(bool));
     int r = holders ? 0 : -ENOMEM;
     rec_for_each (fsck_row, row, rows) {
         uint8_t id[8];

@@ -25,7 +25,7 @@ struct walk {
         uint64_t pages, stamp, entries, directories;
         bool unsure; /* the directory has changed during the walk, or has damaged names */
     } counters;
-    struct fsck_finding **unnamed; /* sorted by inode_to_name() */
+    struct fsck_finding **unnamed; /* the findings that need a path, sorted by the inode of their directory */
     size_t unnamed_count;
 };
 

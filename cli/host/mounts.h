@@ -12,8 +12,8 @@
 
 struct host_mount {
     char point[4096];
-    char type[64];     /* "fuse.curvine", "ext4" */
-    char source[1024]; /* "curvine:/data", "/dev/sda1" */
+    char type[64];     /* the type of the file system, such as "fuse.curvine" or "ext4" */
+    char source[1024]; /* what is mounted, such as "curvine:/data" or "/dev/sda1" */
     char options[256];
     unsigned minor; /* the minor device number, which names the connection below /sys/fs/fuse/connections */
     bool ours;

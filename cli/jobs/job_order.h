@@ -25,7 +25,7 @@ struct job_order {
     struct rec_job job; /* `job` and `spec` point into the fields below */
     struct rec_job_spec spec;
     bool detach, check, null, names;
-    uint64_t pinned_bytes; /* the pinned bytes that the job has found */
+    uint64_t pinned_bytes; /* the bytes that the job has not freed because they are pinned */
     const char *list_file, *other_end;
     char **arguments;
     struct job_paths paths;

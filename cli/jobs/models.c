@@ -19,8 +19,8 @@
 
 struct model {
     struct hub_repository repository;
-    struct text revision; /* empty: none was named */
-    struct text path;     /* empty, or with a slash before it */
+    struct text revision; /* the revision after '@' in the hf:// name; empty: none was named */
+    struct text path;     /* the path inside the repository, with a leading slash; may be empty */
 };
 
 bool model_is_name(const char *argument)

@@ -187,7 +187,7 @@ static int list_attachments(struct cli *cli)
 /* ---- attach, mount ------------------------------------------------------------------------------------------------------------ */
 
 struct wish {
-    const char *uri, *path, *point; /* NULL: not given */
+    const char *uri, *path, *point; /* the store, its path in the namespace, and the mount point; NULL: not given */
     struct mount_options options;
     bool rw, check, up, mode_given, ack_given, params_given;
     uint8_t mode, ack;

@@ -12,7 +12,7 @@
 #define ATTACHMENT_REQUEST_MS 60000
 
 struct attachment {
-    const char *uri;   /* "" for a scratch attachment */
+    const char *uri;   /* the URI of the store; "" for a scratch attachment */
     const char *path;  /* the path in the namespace: "/data" */
     uint8_t mode;      /* enum attachment_mode */
     uint32_t flags;    /* enum attachment_flag */
@@ -61,7 +61,7 @@ int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_atta
 int attachment_set_ack(struct cli *cli, struct curvine *cv, const char *path, uint8_t ack);
 
 struct host_mounting {
-    const char *path;  /* "/data" */
+    const char *path;  /* the directory of the namespace to mount, such as "/data" */
     const char *point; /* the mount point as the user wrote it */
     const struct mount_options *options;
     bool lasts;   /* the mount outlives this command, so a local cluster remembers it */

@@ -11,7 +11,7 @@
 enum meaning {
     KERNEL,  /* cv-fuse passes the option to the kernel, or acts on it: fuse.mount_options */
     IMPLIES, /* the option stands for those in `argument`; later options may override them */
-    NOTHING, /* meant for mount(8) or systemd, or always true */
+    NOTHING, /* the option is ignored: it is meant for mount(8) or systemd, or is in effect anyway */
     REFUSED, /* the option cannot be supported; `argument` gives the reason */
     REMOUNT,
     OVER,

@@ -70,7 +70,7 @@ int drain_count(struct curvine *cv, uint64_t worker, struct drain_count *ret)
 
 struct giving_up {
     struct curvine *cv;
-    uint64_t inode; /* the last file noted */
+    uint64_t inode; /* the file of the last block handled, so that its further blocks are skipped */
     uint64_t saved;
 };
 

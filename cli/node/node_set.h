@@ -12,7 +12,7 @@ enum node_role { NODE_VOTER, NODE_WORKER, NODE_GATEWAY };
 struct set_node {
     uint64_t id;
     enum node_role role;
-    struct text host, address; /* the host may be unknown */
+    struct text host, address; /* the node's host name (empty if unknown) and its network address */
     bool up;                   /* a voter counts as up only if it has also caught up */
     bool absent;               /* the node is in maintenance */
     bool sick;                 /* the node is up, but slow or failing */

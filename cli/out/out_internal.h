@@ -42,7 +42,7 @@ struct out {
     uint32_t n_children;
 
     /* The fields below serve a table that is printed while it grows (out_flow()). */
-    bool flows, begun; /* begun: rows have been printed */
+    bool flows, begun; /* flows: rows are printed as they are added; begun: some have been printed */
     enum out_form form;
     bool colours;
     int *widths;

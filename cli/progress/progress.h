@@ -66,7 +66,7 @@ struct progress {
     const char *leaves; /* what an interrupt may leave behind, printed if it ends the process at once; or NULL */
     _Atomic uint64_t files, files_total, bytes, bytes_total, failed;
     _Atomic bool counted;
-    _Atomic bool unfinished; /* the work ends early, as if it were interrupted */
+    _Atomic bool unfinished; /* the work was cancelled or has not ended, so it is reported like an interrupt */
     uint64_t began_ns;
     struct thread thread;
     pthread_mutex_t mutex; /* guards the fields below, and the stream `to` */

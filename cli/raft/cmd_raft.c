@@ -45,7 +45,8 @@ static __attribute__((format(printf, 3, 4))) void found(struct findings *f, cons
 static void advise_silent(const struct raft_view_member *m, char *out, size_t size)
 {
     static const struct {
-        const char *error, *action; /* %1$s: the node, %2$s: its address */
+        /* An error's name, and a format of the advice (%1$s: the node, %2$s: its address). */
+        const char *error, *action;
     } known[] = {
         {"ENXIO", "it came back without its log, as a new member: cv raft replace %1$s %2$s"},
         {"CV_WRONG_INCARNATION",

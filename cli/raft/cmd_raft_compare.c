@@ -26,7 +26,7 @@ struct copy {
     const struct raft_view_member *member;
     char reason[300];     /* why the log is not compared, or "" */
     uint64_t first, last; /* the entries that the member has and knows to be committed */
-    bool takes_part;      /* the log has the current range; the fields below have its response */
+    bool takes_part;      /* this log has the range being compared, and has returned the digests below */
     uint64_t covered, damaged;
     char digest[20], before[20];
 };
@@ -95,7 +95,7 @@ static uint32_t query_all(struct compare *c, uint64_t from, uint64_t to)
         struct copy *k = &c->copies[i];
         k->takes_part = has(k, from) && has(k, to) && request_digest(c, k, from, to) == 0;
         if (!k->takes_part && *k->reason && k->first > from)
-            k->reason[0] = '\0'; /* just truncated: the log is compared again in a later range */
+            k->reason[0] = '\0'; /* no failure: the member has just truncated this range, and joins a later one */
         n += k->takes_part;
     }
     return n;

@@ -14,14 +14,14 @@
 #include "cli/rpc/cluster_view.h"
 
 enum raft_step_kind {
-    STEP_ADD,      /* node is a member: a learner until promoted */
-    STEP_CATCH_UP, /* the node has nearly all entries, can lead, and has responded since the step began */
+    STEP_ADD,      /* goal: the node is a member, and a learner until it is promoted */
+    STEP_CATCH_UP, /* goal: the node has nearly all entries, can lead, and has responded since the step began */
     STEP_PROMOTE,
     STEP_DEMOTE,
     STEP_REMOVE,
     STEP_SET_ADDRESS,
-    STEP_HAND_OVER, /* the node does not lead */
-    STEP_LEAD,      /* the node leads */
+    STEP_HAND_OVER, /* goal: the node is not the leader */
+    STEP_LEAD,      /* goal: the node is the leader */
 };
 
 struct raft_step {

@@ -37,7 +37,7 @@ struct master_says {
 /* The status of all masters. Zero it before the first poll, and always free it with cluster_view_fini(). */
 struct cluster_view {
     struct master_says list[MASTERS_MAX];
-    uint32_t count, responses;        /* the first `count` masters are polled for their status */
+    uint32_t count, responses;        /* how many masters of `list` are polled, and how many of them have responded */
     uint32_t known;                   /* count, plus the masters that cv has learned from the journals */
     int refusal;                      /* the refusal of a handshake that cluster_view_poll() has reported, or 0 */
     uint64_t took_ns;                 /* the duration of the last poll */

@@ -33,7 +33,7 @@ struct raft_view_member {
     bool responded;
     char role[16]; /* "leader", "follower", ...; "" if unknown */
     uint64_t term, commit;
-    uint64_t disk_wait_ms; /* the longest recent wait of a write */
+    uint64_t disk_wait_ms; /* the longest time that the member has recently waited for its disk */
 };
 
 static inline bool raft_view_disk_is_slow(const struct raft_view_member *m)

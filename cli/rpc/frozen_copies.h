@@ -25,7 +25,7 @@ struct frozen_search {
     bool skips_forbidden; /* skip the directories that the caller may not list */
 
     unsigned sets;                      /* result: the number of sets searched */
-    struct frozen_directory *directory; /* private */
+    struct frozen_directory *directory; /* the directory being searched; private to frozen_copies.c */
 };
 
 bool frozen_lacks_versions(const struct rec_attachment *m);

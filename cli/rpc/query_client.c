@@ -20,7 +20,7 @@ struct query_client_line {
 
 struct query_client {
     struct loop *loop;
-    struct list lines; /* used on the loop's thread */
+    struct list lines; /* the connections, one for each master; used on the loop's thread */
     struct rdma_budget *rdma;
     sem_t closed;
 };

@@ -27,7 +27,7 @@ int sync_view_renew(struct sync_view *v);
 struct sync_object {
     const struct rec_writeback_attachment *attachment;
     struct rec_writeback_entry entry;
-    const char *path;    /* ":/data/x" */
+    const char *path;    /* the object's path in the namespace, such as ":/data/x" */
     const char *reason;  /* the reason of the object's error */
     const char *awaited; /* the path of an older file that must reach the store first, or NULL */
 };

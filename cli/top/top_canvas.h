@@ -9,7 +9,7 @@
 #include "base/text.h"
 
 enum style {
-    STYLE_PLAIN, /* a style has one of these colours */
+    STYLE_PLAIN, /* the default colour; a style has one of the colours that begin here */
     STYLE_RED,
     STYLE_GREEN,
     STYLE_YELLOW,

@@ -17,7 +17,7 @@ struct top_live {
     struct top_news news;
     struct rows frame;
     uint64_t frame_ms;  /* the time of the frame: since 1970, but monotonic */
-    uint64_t origin_ms; /* frame_ms - clock_ms() */
+    uint64_t origin_ms; /* the wall time at which clock_ms() was 0; adding clock_ms() gives frame_ms */
 
     struct top_child check;
     uint64_t checked_ms, checked_states;

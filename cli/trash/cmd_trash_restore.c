@@ -22,7 +22,7 @@ struct restore {
     char to[PATH_MAX];
     struct progress progress;
     struct thread_pool pool;
-    struct buf directory; /* the last directory looked up, and its inode */
+    struct buf directory; /* the path of the last directory looked up; the next field caches its inode */
     uint64_t directory_inode;
     _Atomic uint64_t taken; /* entries not restored because their name exists */
 };
