@@ -39,8 +39,8 @@ struct master_workers;  /* master/workers/master_workers.h */
 struct master_ufs;      /* master/attachments/master_ufs.h */
 
 struct master_applier_options {
-    const struct master_options *options; /* batches, queues, ack mode, flush, sessions; borrowed */
-    const char *journal_socket;           /* borrowed */
+    const struct master_options *options; /* the applier borrows the master's options */
+    const char *journal_socket;           /* path of the journal's unix socket; borrowed */
     struct uuid cluster;
     const char *dir, *state; /* the data directory and its current state folder; NULL: no snapshots; borrowed */
     struct metrics *metrics; /* may be NULL */

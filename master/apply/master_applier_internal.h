@@ -49,7 +49,7 @@ struct applier_snapshot {
     uint64_t context, index; /* copied from the journal's snapshot request */
     uint64_t until_ns;       /* the deadline of SNAPSHOT_FLUSH */
     struct manifest manifest;
-    char directory[64]; /* the state that SNAPSHOT_CHECK opens */
+    char directory[64]; /* the folder with the received state, which SNAPSHOT_CHECK verifies */
 };
 
 struct master_applier {
@@ -79,15 +79,15 @@ struct master_applier {
     uint8_t role;
     uint64_t start_index;                /* the first log index of our term: execution waits until it is applied */
     uint64_t elected_ns, elected_behind; /* when the role changed, and how many entries were unapplied then */
-    bool applied_unreported;             /* the journal waits for link_applied: see applier_report_applied() */
-    uint64_t applied_reported;           /* the index last reported to the journal */
+    bool applied_unreported;   /* the database writer is far behind, so newly applied entries are not reported yet */
+    uint64_t applied_reported; /* the index last reported to the journal */
     /* The journal must be told the disk's state; the database's damage has been noticed. */
     bool disk_unreported, damage_reported;
     struct master_probe probe;
-    enum link_unfit disk_speed;           /* LINK_FIT, _SLOW or _HUNG */
-    int broken;                           /* the database writer's fatal error: the master is about to restart */
-    uint64_t sequence;                    /* the number of the last proposal since link_role_seen */
-    uint64_t commit_index, durable_index; /* as reported by the journal */
+    enum link_unfit disk_speed; /* how the database's disk responds: LINK_FIT, LINK_SLOW or LINK_HUNG */
+    int broken;                 /* the database writer's fatal error: the master is about to restart */
+    uint64_t sequence;          /* the last proposal's number; it restarts with a new role, or after -CV_BUSY */
+    uint64_t commit_index, durable_index; /* the journal's last committed and last durable log index */
     uint64_t filling_since_ns;            /* when the open batch got its first operation; 0: it is empty */
     uint64_t opened_ns;                   /* when a client's first change joined the open batch, or 0 */
     uint32_t modes;                       /* bit 1 << mode for each ack mode in use */
@@ -139,7 +139,7 @@ struct master_applier {
         struct master_admin *admin; /* the backup request that is on a file thread */
         struct manifest manifest;
     } backup;
-    struct list admins; /* struct master_admin: waiting for the journal, or a flush */
+    struct list admins; /* administrators' requests (struct master_admin) that wait for the journal or a flush */
     uint64_t admin_context;
 
     struct master_home *homes[MASTER_HOMES_MAX];
