@@ -163,7 +163,7 @@ static int add_place_in_secret(const struct rec_attachment *m, const struct rec_
         if (!text_equal(other.name, p->name))
             store_name_set(&shown, other.name, other.value);
     char host[256];
-    if (!hidden.endpoint.n && hidden.account.n) { /* each of Azure's clouds has its own accounts */
+    if (!hidden.endpoint.n && hidden.account.n) { /* the same account name may exist in several of Azure's clouds */
         snprintf(host, sizeof(host), TEXT_FMT ".blob." TEXT_FMT, TEXT_ARG(hidden.account), TEXT_ARG(hidden.domain));
         hidden.endpoint = text_of(host);
     }

@@ -49,13 +49,14 @@ struct attachment {
     uint64_t failed_ns;      /* when a request last failed; 0: a request has succeeded since */
     char probe_said[400];
     char failing[400];           /* the store's last error message; under the lock */
-    uint64_t stale_responses;    /* responses with expired names since the store began to fail; under the lock */
+    uint64_t stale_responses;    /* responses with stale metadata since the store began to fail; under the lock */
     struct master_ufs_slow slow; /* the slowest directory to list; under the lock */
     struct {
-        uint64_t count, minute_ends_ns; /* lookups of expired names in the current minute, and its end */
-        uint64_t many, until_ns;        /* the last count that reached EXPIRED_MANY, and until when it is reported */
-    } expired;                          /* guarded by master_ufs.lock */
-    struct left_out left_out;           /* guarded by master_ufs.lock */
+        /* This minute's lookups that waited to refresh stale metadata; the minute's end. */
+        uint64_t count, minute_ends_ns;
+        uint64_t many, until_ns; /* the last count that reached EXPIRED_MANY, and until when it is reported */
+    } expired;                   /* guarded by master_ufs.lock */
+    struct left_out left_out;    /* guarded by master_ufs.lock */
 };
 
 struct master_ufs {
@@ -70,7 +71,7 @@ struct master_ufs {
     uint32_t closing;   /* stores that are closing, and pending jobs */
     bool refusing, stopping;
     struct ufs_counters closed; /* the sums of the closed stores */
-    uint64_t stale_responses;   /* guarded by `lock` */
+    uint64_t stale_responses;   /* responses with stale metadata, for all attachments; guarded by `lock` */
 };
 
 int master_ufs_new(uint32_t io_backend, struct master_ufs **ret)

@@ -109,7 +109,7 @@ bool master_ufs_is_writable(struct master_ufs *u, uint32_t attachment);
 /* Which directories may be listed speculatively, without a client's request. That happens only in buckets. */
 enum master_ufs_guess {
     GUESS_NOTHING,
-    GUESS_LISTED, /* only directories that were listed before or are next in a walk, since each new name costs a HEAD */
+    GUESS_LISTED, /* list speculatively only what was listed before or is next in a walk: each new name costs a HEAD */
     GUESS_ALL,
 };
 enum master_ufs_guess master_ufs_guess(struct master_ufs *u, uint32_t attachment);
