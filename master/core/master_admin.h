@@ -41,7 +41,7 @@ struct master_admin {
     uint64_t flushed_to;
     bool backup; /* a checkpoint follows the flush: see master/apply/master_applier_backup.c */
 
-    int result;      /* an error before the journal could respond */
+    int result;      /* a local error, which ended the request before the journal could respond */
     uint32_t error;  /* the journal's error */
     struct buf text; /* the journal's message */
 };

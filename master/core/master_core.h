@@ -31,7 +31,7 @@ enum master_disk { MASTER_DISK_OWN = 1, MASTER_DISK_JOURNAL = 2 };
 struct master_core {
     struct meta *meta;
     struct master_store *store;
-    struct meta_base base; /* meta's view of store */
+    struct meta_base base; /* the callbacks through which `meta` reads `store` */
     pthread_rwlock_t lock; /* the read lock [R] and write lock [W] of meta.h; a waiting writer goes first */
     struct master_leases leases;
     struct master_clock clock;
@@ -51,7 +51,7 @@ struct master_core {
     /* From this time on (clock_ns()), the modes of attachments count even if they are weaker than the cluster's. */
     _Atomic uint64_t attachment_acks_ns;
     _Atomic uint64_t released_index; /* the log index of the last released batch or applied entry; responses carry it */
-    _Atomic uint64_t view;           /* rises, under the write lock, when unreleased batches are undone */
+    _Atomic uint64_t view;           /* counts how often unreleased batches were undone; changes under the write lock */
     _Atomic uint64_t writeback_news; /* counts the changes with META_EFFECT_WRITEBACK */
     /* Counts of the changes with META_EFFECT_COUNTERS: for all attachments, and for each at attachment %
      * MASTER_NEWS_SLOTS. */
@@ -67,7 +67,7 @@ struct master_core {
     _Atomic uint64_t damaged_ns;   /* when a read of the database first failed (clock_ns()), or 0 */
     _Atomic uint32_t incarnation;  /* the cluster's incarnation */
     _Atomic uint32_t later;        /* a later incarnation that has replaced ours, according to a peer; or 0 */
-    _Atomic bool left;             /* our journal has left because of `later`, so this master no longer serves */
+    _Atomic bool left; /* our journal has left the cluster, since a later incarnation replaced ours; we serve no more */
 
     _Atomic uint64_t repair_wants_bytes; /* the space that missing replicas need; written by the repair */
 

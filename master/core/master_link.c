@@ -37,7 +37,7 @@ struct master_link {
     struct master_health *health;
     enum link_state state;
     int said;         /* the last logged error; 0: the link is up, or was never tried */
-    uint32_t wait_ms; /* the approximate wait before the last attempt */
+    uint32_t wait_ms; /* the pause before the last attempt to connect, without its random part */
     bool reached;     /* the last attempt connected */
     int error;        /* the error of the last attempt */
     uint64_t up_ns;   /* since when the link is up */

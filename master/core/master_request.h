@@ -21,7 +21,7 @@ struct master_home {
     struct loop *loop;
     /* Takes back a list of finished requests. It runs on the loop, with the job of the list's first request. */
     void (*take_back)(struct loop_job *job);
-    uint32_t number; /* set by master_applier_add_home() */
+    uint32_t number; /* the loop's index in the applier, set by master_applier_add_home() */
 
     /* Lets the applier wake a loop whose read responses wait for core.safe or core.view to change. The loop changes
      * HOME_CONTENT to HOME_WAITS, and checks once more. After an update, the applier changes HOME_WAITS to HOME_WOKEN,
@@ -36,7 +36,7 @@ struct master_request {
     struct master_request *next; /* the next request in the chain */
     struct master_home *home;
     struct master_applier *applier; /* set by master_applier_push() */
-    uint64_t deadline_ns;           /* clock_ns(); UINT64_MAX: none */
+    uint64_t deadline_ns;           /* when the request times out, by clock_ns(); UINT64_MAX: never */
     const _Atomic bool *cancelled;  /* set when the client no longer waits; may be NULL */
     bool install;                   /* the read has finished, and the applier only adds its fetched rows to the cache */
     uint64_t term, executed_ns;     /* the term and time at which memory was read; unused if `certain` */
