@@ -38,7 +38,7 @@ struct master_ident {
     uint32_t reserved; /* always 0 */
     struct uuid cluster;
     uint64_t master;     /* a random id that distinguishes this directory from all others */
-    uint64_t created_ns; /* wall clock; for people */
+    uint64_t created_ns; /* when the directory was created, by the wall clock; only for display */
     uint8_t unused[12];  /* always 0 */
     uint32_t crc;        /* CRC32C of the preceding bytes */
 } __attribute__((packed));

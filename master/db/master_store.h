@@ -127,8 +127,8 @@ void master_store_tidy(struct master_store *s);
 /* ---- for metrics ------------------------------------------------------------------------------------------------ */
 
 struct master_store_stats {
-    uint64_t flushed; /* the index that is durable */
-    uint64_t flushes; /* counted since the database was opened */
+    uint64_t flushed; /* the log index up to which the database is on disk */
+    uint64_t flushes; /* flushes since the database was opened */
     uint64_t cache_bytes, file_bytes, files;
 };
 void master_store_get_stats(struct master_store *s, struct master_store_stats *ret);
