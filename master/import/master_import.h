@@ -43,7 +43,7 @@ struct master_import_name {
     uint64_t mtime_ns; /* the content's mtime; 0: use that of the identity */
     enum ufs_type type;
     struct ufs_identity identity;
-    uint32_t mode, uid, gid; /* mode 0: the store has none */
+    uint32_t mode, uid, gid; /* permissions and owner; mode 0: the store has none for this name */
     bool unchecked;          /* no LIST has checked whether a directory has this name too */
     bool gone;               /* the name does not exist in the store; no other field is set */
 };
@@ -148,7 +148,7 @@ struct master_import_wait {
     uint64_t oldest_ns;    /* a query that began at this time or later is fresh enough */
     uint64_t staleness_ns; /* how long the result also serves later requests */
     uint64_t term;         /* the term of our leadership; 0: not given */
-    bool known;            /* the namespace has an expired result */
+    bool known;            /* the namespace has stale metadata from an earlier query of the store */
     bool guess_lacks_name; /* a fresh speculative listing did not have the name */
     /* in_tree: a recursive listing of a surrounding tree could renew the directory. wants_listing: list all names, or
      * only look up `name` if that is too slow. */
@@ -161,7 +161,7 @@ struct master_import_wait {
     enum meta_sought sought;      /* what the caller expects the one name to be */
     uint32_t job_names;           /* how many names a job will look up here, including this one; 0: not given */
     struct meta_changes *changes; /* collects the directory's differences from the store; may be NULL */
-    uint64_t session;             /* with changes: the caller's session */
+    uint64_t session;             /* the session that wants `changes` */
     bool compare_only;            /* with changes: leave the namespace unchanged */
     bool forgets; /* with changes: forget the directory's files, without a query; -CV_BUSY during a listing */
     uint64_t deadline_ns;

@@ -49,15 +49,15 @@ struct listing {
     uint64_t begun_ns;
     uint64_t moved_ns, slowest_ns; /* the listing's progress at the last tick, and its longest wait for progress */
     bool was_down;                 /* the store was down during the listing, so the duration is meaningless */
-    bool gave_up;                  /* the listing may have stopped retrying, so its requests stay for the next one */
-    struct flat_page *flat;        /* a page of a recursive listing to request first */
-    bool given;                    /* the listing began with a page that has all its keys: see import_listing_give() */
-    bool awaits_tree;    /* the listing waits for the recursive listing of its tree: see import_tree_await() */
-    uint32_t tree_pages; /* the pages of its tree's recursive listing that this listing has waited for */
-    bool from_flat;      /* a cached page of a recursive listing may have the directory's keys */
-    bool in_flat_tree;   /* one recursive page had the keys of the directory and of its subdirectories */
-    uint64_t oldest_ns;  /* a cached page must have been requested at this time or later */
-    bool forgets;        /* the listing requests no pages, and only removes names */
+    bool gave_up;           /* the listing may have stopped retrying, so waiting requests do not get its failure */
+    struct flat_page *flat; /* a page of a recursive listing to request first */
+    bool given;             /* the listing began with a page that has all its keys: see import_listing_give() */
+    bool awaits_tree;       /* the listing waits for the recursive listing of its tree: see import_tree_await() */
+    uint32_t tree_pages;    /* the pages of its tree's recursive listing that this listing has waited for */
+    bool from_flat;         /* a cached page of a recursive listing may have the directory's keys */
+    bool in_flat_tree;      /* one recursive page had the keys of the directory and of its subdirectories */
+    uint64_t oldest_ns;     /* a cached page must have been requested at this time or later */
+    bool forgets;           /* the listing requests no pages, and only removes names */
     bool failed;
     int error;
     struct ufs_cursor cursor;
@@ -73,7 +73,7 @@ struct listing {
     struct meta_changes changes;
     struct meta_changes left_out; /* names that cannot be shown */
     bool reports_changes;         /* a waiting request wants the changes */
-    struct {                      /* a caller that got -CV_STORE_WORKS and will return for the changes */
+    struct { /* identifies a caller that got -CV_STORE_WORKS, and will retry to fetch the changes */
         uint64_t session, oldest_ns, until_ns;
     } owed;
     bool lingers;     /* the listing has ended, and waits only for the caller that will return for the changes */
@@ -107,7 +107,7 @@ struct import_lookup {
     bool no_directory; /* a fresh cached page shows no directory of this name, so the HEAD decides alone */
     bool beside;       /* a directory of the same name exists too */
     bool by_list;      /* the HEAD was refused, so op is a listing */
-    bool other;        /* the found entry has another name */
+    bool other;        /* the lookup has not found the wanted name: it is gone, or the entry has another name */
     struct ufs_entry found;
     struct buf extra;          /* storage for `found`: a symlink's target, or xattrs */
     struct flat_page *preview; /* the page of direct entries that `below` fills; may be NULL */
@@ -244,7 +244,8 @@ const struct flat_page *import_flat_page_of(const struct import_directory *d, ui
 /* Returns whether the directory is *plain*: its bucket is read-only, allows speculative listings, and does not show the
  * objects' metadata as attributes. */
 bool import_is_plain(const struct import_directory *d);
-bool import_has_unique_names(const struct import_directory *d); /* see UFS_UNIQUE_NAMES */
+/* Has the user declared that no object has the name of a directory?. */
+bool import_has_unique_names(const struct import_directory *d);
 /* Returns the cached page of the directory's direct entries (its preview), or NULL if there is none with entries.
  * Unless import_is_plain(), the entries lack metadata, and only distinguish files from directories. */
 const struct flat_page *import_preview_of(const struct import_directory *d, uint64_t oldest_ns);

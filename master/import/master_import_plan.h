@@ -24,7 +24,7 @@ struct import_account {
     uint64_t previewed_ns; /* when the directory's first page (its preview) was last requested */
     uint64_t job_ns;       /* when a job last paid for a speculative listing */
     bool found_file;       /* the last lookup found a file */
-    bool had_name;         /* a new name in the directory has been requested */
+    bool had_name;         /* a client has already looked up a new name in the directory */
 };
 
 enum import_reply { NOT_KNOWN, SAYS_NO, SAYS_YES };
@@ -46,7 +46,8 @@ struct import_facts {
     uint64_t preview_ns, preview_names;
     /* A fresh cached page has the directory's direct entries; a fresh recursive page covers the directory. */
     bool has_preview, has_page;
-    bool tree_is_small, tree_brings; /* the results of import_tree_is_small() and import_tree_brings() */
+    /* The directory's tree fits into one page; a running recursive listing will reach the directory soon. */
+    bool tree_is_small, tree_brings;
     /* The replies to PLAN_QUERY_TREE, PLAN_QUERY_WALK and PLAN_QUERY_FLAT. */
     enum import_reply tree, walk, flat;
 };
@@ -63,7 +64,7 @@ struct import_plan {
         /* The next three actions report the visit to a prefetcher. The caller then plans again with its reply. */
         PLAN_QUERY_TREE, /* is a recursive listing of the surrounding tree under way? */
         PLAN_QUERY_WALK, /* does the prefetch for a tree walk bring the directory? */
-        PLAN_QUERY_FLAT, /* has the visit earned a flat (recursive) page? */
+        PLAN_QUERY_FLAT, /* has the visit earned enough credit for a page of a recursive listing? */
     } action;
     /* Where a new listing gets its keys. */
     enum import_source { FROM_STORE, FROM_PAGE, FROM_BOUGHT_PAGE, FROM_TREE_PAGE, FROM_RENEWAL } source;

@@ -62,8 +62,9 @@ struct renewal {
     struct buf tree;
     struct buf from; /* a parallel listing (a branch) has only the keys after this one; otherwise empty */
     bool too_large;
-    bool plain, restores; /* the attachment's settings when the tree's listing began */
-    struct list waiting;  /* listings that wait for the next page */
+    /* import_is_plain() held when the listing began; the listing restores attributes from objects' metadata. */
+    bool plain, restores;
+    struct list waiting; /* listings that wait for the next page */
     uint64_t staleness_ns, began_ns, page_ns;
     uint64_t gap_ns; /* since when we may have missed new keys between the last listed key and the next */
     uint64_t directories[FIRST_DIRECTORIES];
