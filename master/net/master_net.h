@@ -30,7 +30,7 @@
  * changes. */
 struct held_responses {
     struct list requests;
-    uint64_t news; /* the core's counter when these responses were last released */
+    uint64_t news; /* the counter of write-back events when these responses were last released */
 };
 
 struct master_net {
@@ -73,7 +73,8 @@ struct net_request {
     struct list link; /* link in the list `arrived`, `waiting` or `spare` */
     struct io_op fetch;
     uint64_t received_ns, view;
-    uint64_t holder, held_stamp; /* set only for a session's renewal */
+    /* For a session's renewal: the number of its stream of notices, and the response's held_stamp. */
+    uint64_t holder, held_stamp;
     struct hops hops;
     uint8_t op;           /* enum master_op */
     uint8_t rounds;       /* how often the request's rows came from the database's memory */
@@ -90,7 +91,7 @@ struct net_request {
     struct meta_changes changes; /* the result of MSG compare */
     uint32_t requested;          /* how often the request has waited for an import */
     struct buf name;             /* the name to import again, after a worker has found its object changed */
-    int outcome;                 /* the outcome of the current attempt */
+    int outcome;                 /* the request's next stage (EXECUTE, FETCH and so on), or its result: 0 or an error */
 };
 
 #define COUNT(n, name, by)                                                                                             \
@@ -151,8 +152,9 @@ struct master_peer;
 /* The state that the connections of all loops share. Any thread. */
 struct master_peers {
     pthread_mutex_t lock;
-    struct list strangers;                        /* connections that a closed cluster would refuse */
-    _Atomic uint64_t reached[META_REACHED_SLOTS]; /* see struct meta_rights */
+    struct list strangers; /* connections that a closed cluster would refuse */
+    /* Remembers the hard-linked files that were reached inside a subtree. */
+    _Atomic uint64_t reached[META_REACHED_SLOTS];
 };
 
 void master_peers_init(struct master_peers *all); /* *all must be zeroed */
