@@ -29,7 +29,7 @@ struct account {
     uint64_t created_ns;
     struct store_months months;
     struct buf served[2];  /* the reads of this month and the last: a struct rec_served for each subtree */
-    uint32_t counted_from; /* the months below this number lack reads; never 0 */
+    uint32_t counted_from; /* the first month whose reads were all counted; never 0 */
     /* An unconfirmed date has changed the account's month. The account is not saved, so its record keeps the earlier
      * months. */
     bool on_trial;
