@@ -48,8 +48,9 @@ struct master_repair {
 
     pthread_mutex_t lock; /* guards all below; taken under the core's lock */
     struct repair_queue queue;
-    struct repair_count rest, evicted; /* counts for the files that are not in the queue */
-    uint64_t scan_ns;                  /* when the next whole scan is due; UINT64_MAX: none is */
+    /* Repairs that the queue lacks: those that did not fit, and those evicted from it. */
+    struct repair_count rest, evicted;
+    uint64_t scan_ns; /* when the next whole scan is due; UINT64_MAX: none is */
     bool counting;
 };
 
