@@ -43,7 +43,9 @@ struct top_node {
     bool lost, closed, announced;
     struct rows figures;
     struct top_load load;
-    uint64_t recent_read, recent_fetch; /* decaying sums, because read-ahead fetches before the application reads */
+    /* Decaying sums of the read and fetch rates, for the hit ratio. They are smoothed because read-ahead fetches data
+     * before the application reads it. */
+    uint64_t recent_read, recent_fetch;
 };
 
 struct top_nodes {
