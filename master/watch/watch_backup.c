@@ -14,7 +14,7 @@ static const struct watch_command backup_command = {"backup", "--scheduled", "ba
 static const struct watch_command drill_command = {"restore", "--drill", "drill", HOUR_NS, HOUR_NS};
 
 struct schedule {
-    uint64_t revision, every_ns; /* 0: there is no schedule */
+    uint64_t revision, every_ns; /* the revision of the schedule's record (0: none), and the backups' interval */
     uint64_t stamp;              /* changes when a key is revoked, which needs a new backup without that key at once */
     bool in_directory;           /* backups go to a local directory, so each leader finds only its own */
     struct rec_backup_made last, drill;
