@@ -21,7 +21,7 @@ enum { MASTER_SWEEP_QUEUES = 2 };
 
 /* The leader's time budget for the workers' checks of their blocks. A zeroed struct is unused. */
 struct master_sweeps {
-    uint64_t free_ns[MASTER_SWEEP_QUEUES]; /* all time before this is reserved */
+    uint64_t free_ns[MASTER_SWEEP_QUEUES]; /* for each queue: when the leader's unreserved time begins */
     uint64_t check_ns;                     /* the recent duration of a blocks_check */
 };
 

@@ -77,7 +77,7 @@ int master_workers_temporary(struct master_workers *w, struct buf *ids); /* appe
 bool master_workers_recall_temporary(struct master_workers *w, uint64_t worker);
 
 struct master_vanished {
-    uint64_t worker; /* 0: none */
+    uint64_t worker; /* the id of the worker that has vanished; 0: none */
     uint64_t last_contact_ns;
     bool in;
 };

@@ -46,7 +46,7 @@ void workers_update_members(struct master_workers *w)
     if (!w->members_old && w->members_version == w->version)
         return;
     bool other_map = w->members_version != w->version;
-    bool any_disk = false; /* whether a disk has free space; if none has, the memory tier may still take writes */
+    bool any_disk = false; /* some worker's disk has free space; if none has, the memory tier may take writes */
     for (uint32_t i = 0; i < w->count; i++)
         any_disk |= worker_disk_free_space(w->list[i]) > 0;
     w->hosts.signature = 1;
