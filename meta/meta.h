@@ -78,7 +78,7 @@ struct meta_options {
     uint32_t block_shift; /* new files have blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
     /* The replicas of a written block, unless meta_on_replicas() decides. 0: 1; at most META_REPLICAS_MAX. */
     uint32_t replicas;
-    bool notes_birth; /* a new namespace gets the record DEFAULT_KEY, if its feature level allows replicas */
+    bool notes_birth; /* a new namespace records that it began with replicas (DEFAULT_KEY), if its level allows them */
     /* The number of inodes whose last comparison with their store is remembered. 0: memory_bytes decides. */
     uint32_t fresh_slots;
     /* Handle numbers begin above this one. Each process needs a different one, since two may lead in one term. */
@@ -145,7 +145,7 @@ struct meta_caller {
 
 /* What the key of a request allows (meta_subtree.h). All zero: everything. The daemon checks the type of message. */
 struct meta_rights {
-    uint64_t holder; /* whose key it is: wire/access.h */
+    uint64_t holder; /* identifies the owner of the request's key (wire/access.h) */
     bool confined;   /* the request may use only the sessions and jobs of `holder` */
     bool read_only;
     uint64_t subtree; /* the directory that confines the request; 0: the whole namespace */
@@ -278,7 +278,7 @@ struct meta_unlisted {
     uint64_t directory;
     uint32_t attachment;
     struct text key, name;
-    uint64_t oldest_ns; /* the result of a query from this time or later will do */
+    uint64_t oldest_ns; /* a query of the store that began at this time or later is fresh enough */
     bool known;         /* we have stale metadata, which may be shown if the store does not respond */
     uint64_t serves_ns; /* the attachment's max_staleness, for which the result serves later requests; 0: not set */
     enum meta_sought sought;
@@ -454,7 +454,7 @@ struct meta_import_name {
     uint64_t size, mtime_ns;
     uint64_t time_ns;       /* the modification time that users see; 0: mtime_ns */
     struct text xattrs;     /* extended attributes, encoded as in base/xattr_list.h */
-    uint32_t storage_class; /* object_class_number() */
+    uint32_t storage_class; /* the object's storage class, as numbered by object_class_number() */
 };
 
 /* A part of a store's listing, to be imported into the namespace. It must stay valid while the request runs. */
@@ -682,7 +682,7 @@ enum meta_effect_kind {
     META_EFFECT_SAVED,     /* the store has the inode's written blocks; a: its new base_version */
     META_EFFECT_WRITEBACK, /* write-back has work, or has finished some */
     META_EFFECT_COUNTERS,  /* the write-back counters of attachment a have changed */
-    META_EFFECT_FENCED,    /* workers are to refuse writes under the epochs from a to epoch */
+    META_EFFECT_FENCED,    /* workers must refuse writes to the inode under the epochs from `a` to `epoch` */
     META_EFFECT_SESSION_OPENED,
     META_EFFECT_SESSION_CLOSED, /* `session` has ended */
     META_EFFECT_ATTACHMENTS,    /* an attachment was added, changed or removed: inode is its directory, a its id */

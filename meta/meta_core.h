@@ -196,7 +196,7 @@ struct meta {
     struct locks locks;
     struct registry attachments, workers, counter_rows;
     struct quotas quotas;
-    _Atomic uint64_t cache_bytes; /* the capacity of all workers: meta_set_cache_bytes() */
+    _Atomic uint64_t cache_bytes; /* the capacity of all workers together, as the daemon reports it */
     /* The time of the last write-back report, and of the last change of each key: writeback_changed_at(). */
     uint64_t writeback_contact_ns, writeback_changed_ns[WRITEBACK_CHANGED_SLOTS];
     struct record_set records[RECORD_KINDS_MAX];
@@ -210,7 +210,7 @@ struct meta {
     bool leading, purge_allowed;
     bool space_first;       /* the cache has run short, so removed files no longer wait for silent sessions */
     uint64_t inherited_ids; /* earlier leaders gave out the ids below this */
-    bool full;              /* the master's disk is full: meta_set_full() */
+    bool full;              /* the daemon has reported that the master's disk is full */
     uint32_t epoch;
     uint64_t purge_ring[PURGE_RING]; /* orphans that became purgeable */
     uint32_t purge_first, purge_count;
@@ -252,8 +252,9 @@ struct meta {
     uint64_t prepare_again;
 
     struct {
-        uint64_t since_ns, ids_from; /* the time and next_id of meta_await_replays() */
-        uint64_t batch;              /* the batch of the last provisional change */
+        /* The time and the next inode id when this leader began to wait for resent provisional changes. */
+        uint64_t since_ns, ids_from;
+        uint64_t batch; /* the batch of the last provisional change */
     } replays;
     struct last_change last_changes[LAST_CHANGES];
 };
@@ -286,7 +287,7 @@ struct run {
     const struct rec_change *logged; /* a change from a delegation's log, already acknowledged; else NULL */
 
     /* The next four fields are for provisional changes (meta_provisional.h). */
-    bool may_provide; /* this kind of change may be provisional; a new file then counts as is_newborn() */
+    bool may_provide; /* this kind of change may be provisional; a new file's first epoch then counts as used */
     bool provisional; /* the change is provisional */
     uint64_t new_id;  /* the id for the file that the run creates; 0: the next free id */
     /* For a change that is resent after a failover: the id, time and workers of its first execution; else NULL. */

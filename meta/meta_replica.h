@@ -58,8 +58,8 @@ bool extent_has_unreported_writer(const struct meta *m, uint64_t inode, const st
 
 /* The repairs that an extent row needs. */
 struct repair_need {
-    bool copies;   /* too few replicas are on workers that stay */
-    bool drops;    /* a worker with a replica is draining */
+    bool copies;   /* the block needs a new replica, since too few are on workers that stay */
+    bool drops;    /* a replica must be dropped, since its worker is draining */
     bool compares; /* the block's replicas may differ or be damaged, so they must be compared */
     bool trims;    /* the block has too many replicas, and all are up */
     bool awaits;   /* a worker that keeps its replica is down */

@@ -11,8 +11,10 @@
 
 /* The kinds of lookup, most thorough first. The result of each kind also serves the kinds after it. */
 enum meta_sought {
-    SOUGHT_ANY,  /* a HEAD and a LIST */
-    SOUGHT_FILE, /* a LIST only if the object is missing or empty: some tools mark a directory with an empty one */
+    SOUGHT_ANY, /* the name may be a file or a directory: the lookup sends a HEAD and a LIST */
+    /* A file is expected: a LIST follows the HEAD only if the object is missing or empty, since some tools mark a
+     * directory with an empty object. */
+    SOUGHT_FILE,
     SOUGHT_KNOWN_FILE, /* the name is a file in the cache: a LIST only if its object is gone */
-    SOUGHT_OBJECT,     /* only a HEAD, and no LIST */
+    SOUGHT_OBJECT,     /* only an object is wanted: the lookup sends a HEAD and no LIST */
 };
