@@ -168,7 +168,7 @@ bool meta_param_next(struct text *params, struct text *name, struct text *value)
 
 uint32_t meta_attachment_bytes(const struct meta_attachment_row *m)
 {
-    const uint32_t numbers = m->freeze_state ? 104 : 64; /* `numbers` includes the version and the lengths */
+    const uint32_t numbers = m->freeze_state ? 104 : 64; /* bytes for the row's version, numbers and string lengths */
     return numbers + m->name.n + m->path.n + m->uri.n + m->params.n + m->freeze_digest.n;
 }
 

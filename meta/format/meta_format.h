@@ -148,7 +148,7 @@ enum inode_flag {
     INODE_LISTING_UNKNOWN = 64,
     /* The store cannot hold the inode's mode, owner, times or links, so the namespace's values are authoritative. */
     INODE_LOCAL_ATTRS = 128,
-    INODE_COUNTED = 256, /* the file was written since level 3, so `allocated` is the sum of its extent rows */
+    INODE_COUNTED = 256, /* `allocated` is the sum of the file's extent rows; set by writes from feature level 3 on */
     INODE_ACL = 512,     /* the two ACL flags occur only in rec_attr.flags: the row has the lists themselves */
     INODE_DEFAULT_ACL = 1024,
     INODE_IMMUTABLE = 2048, /* chattr +i */
