@@ -97,7 +97,7 @@ struct survey {
     uint64_t begun;
     uint32_t attachment;
     uint64_t parent; /* the parent of the last file */
-    int inside;      /* the result of mark_ancestors() for `parent` */
+    int inside;      /* 1: `parent` is in the subtree, and the directories up to the subtree's top are marked */
 };
 
 /* Encodes everything about the caller on which rights_by_mode() and the subtree check depend. Callers with the same

@@ -340,7 +340,7 @@ struct page {
     uint32_t attachment, count;
     uint32_t flags, inline_bytes; /* the request's flags, and the inline bytes that the page may still take */
     uint64_t parent;              /* the parent of the last inode */
-    int readable;                 /* the result of read_readable() for `parent` */
+    int readable;                 /* 1: the caller may cache the names of `parent` */
 };
 
 /* May the page have this inode? For a file with inline content, the caller needs the right to read it, since no worker

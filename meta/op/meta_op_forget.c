@@ -303,7 +303,7 @@ static int read_named_file(struct visit *v, const struct rec_file_name *f, struc
 
 struct plan {
     bool may_go[FORGET_NAMES_MAX];
-    uint64_t bytes; /* the size of the rows to put, if each file had a directory of its own */
+    uint64_t bytes; /* an upper bound of the size of the rows to put; it counts a directory's row for each file */
 };
 
 static int read_all(struct run *u, struct plan *p)

@@ -298,7 +298,7 @@ static int import_choose_action(struct import *m, uint32_t k)
     const bool vacant = is_vacant(&i);
     if (seen_later(m, i.id) ? !yields_to_directory(&i, n) && !(checks && same)
                             : n->unchecked && S_ISDIR(i.mode) && (n->gone || !vacant)) {
-        m->children[k] = 0; /* this result does not apply to the inode */
+        m->children[k] = 0; /* skip the inode, since the store's response does not apply to it */
         texts_release(m->u, mark);
         return 0;
     }

@@ -206,7 +206,7 @@ int op_quota_grow(struct run *u)
 struct walk {
     struct run *u;
     struct meta_inode dir;   /* mode 0: the directory is gone */
-    struct meta_inode above; /* the parent, only for a directory with a quota of its own: see quota_move() */
+    struct meta_inode above; /* the parent of `dir`; read only if `dir` has a quota of its own */
     char after[META_NAME_MAX];
     uint32_t after_n, count;
     bool end;

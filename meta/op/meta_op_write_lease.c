@@ -19,7 +19,7 @@
 struct queue {
     bool held;                  /* another session may be writing */
     const struct handle *first; /* the first waiting handle of another session */
-    uint64_t position;          /* the caller's place; UINT64_MAX: none */
+    uint64_t position;          /* the caller's position among the waiting writers; UINT64_MAX: it is not queued */
 };
 
 static void note_other_writer(const struct run *u, struct handle *h, struct queue *queue)
