@@ -25,7 +25,8 @@ bool fsck_is_leftover(enum meta_table table, const struct rec_fsck_row *owner);
 struct fsck_keyed {
     enum meta_table table;
     enum fsck_damage damage;
-    int (*is_damaged)(struct run *u, struct text key, struct text value, uint64_t *ret_inode); /* 1 or 0 */
+    /* Returns 1 if the row is damaged. */
+    int (*is_damaged)(struct run *u, struct text key, struct text value, uint64_t *ret_inode);
 };
 /* Find such a table by its id, or by its kind of damage. NULL: there is none. */
 const struct fsck_keyed *fsck_keyed_by_table(enum meta_table table);

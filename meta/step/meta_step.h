@@ -75,7 +75,8 @@ bool has_response(const struct meta_request *q, uint64_t question, struct text n
  * renewed first.
  */
 int require_times(struct run *u, const struct meta_inode *i);
-bool is_dated(const struct run *u, const struct meta_inode *i); /* Does require_times() apply to the inode? */
+/* Is i a directory whose listing is renewed before its times are shown?. */
+bool is_dated(const struct run *u, const struct meta_inode *i);
 /* Returns how long the name of `child` in dir stays within max_staleness; with child 0, all names of dir. It sets
  * q->expiring, as a lookup does. */
 uint64_t fresh_left_ns(struct run *u, const struct meta_inode *dir, uint64_t child);
