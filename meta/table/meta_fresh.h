@@ -40,7 +40,7 @@ void fresh_forget(struct fresh *f, uint64_t inode);
 /* The inputs of fresh_judge(), which decides whether a store's result may be shown (docs/internals/listings.md). */
 struct fresh_facts {
     uint64_t requested_ns; /* when the store was queried; 0: never */
-    uint64_t allowed_ns;   /* max_staleness, but not "never" */
+    uint64_t allowed_ns;   /* how old the result may be: the attachment's max_staleness, which must be finite */
     uint64_t now_ns;
     uint64_t age_ns;  /* how long before now_ns the client's call began */
     uint64_t took_ns; /* how long a listing of the directory takes; 0: little, or not known */
@@ -49,7 +49,7 @@ struct fresh_facts {
 struct fresh_verdict {
     bool fresh;
     bool expiring;      /* the result is within margin_ns of expiring, so its uses count towards a new listing */
-    uint64_t oldest_ns; /* the result of a query from this time or later will do */
+    uint64_t oldest_ns; /* a query of the store that began at this time or later is fresh enough */
     uint64_t left_ns;   /* how long the result stays fresh for calls that begin later */
     uint64_t margin_ns; /* the last part of allowed_ns, in which the next listing has to begin */
 };

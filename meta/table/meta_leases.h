@@ -53,7 +53,7 @@ struct lease_barrier {
     struct lease_mark mark;
     bool refused;      /* the response shows something without a lease */
     uint64_t last_key; /* the key that was granted last */
-    struct buf called; /* struct lease_call */
+    struct buf called; /* the notices whose acknowledgement the response waits for (struct lease_call) */
     /* By this time the leases of all notified holders have ended. 0: the response waits for nobody. */
     uint64_t deadline_ns;
     bool removes;           /* the request removes, renames or replaces a name */
@@ -85,7 +85,7 @@ struct lease_holder {
     uint64_t catalogs, paths;
     /* A bit for each attachment of which the holder got single entries, which give its kernel no names. */
     uint64_t singles;
-    uint8_t listens;                /* enum listens */
+    uint8_t listens;                /* which notices the holder wants (enum listens) */
     struct lease_absent *inherited; /* the set that counts this holder, if it may hold an earlier leader's leases */
     bool came_back;                 /* a holder of an earlier leader's leases has reported its open files */
     struct buf queue;               /* struct rec_notice: the notices to send */

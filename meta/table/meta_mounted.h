@@ -25,7 +25,7 @@ struct mounted {
     struct mounted_slot {
         _Atomic uint64_t directory; /* 0: the slot is free */
         uint64_t stamp;
-    } * queries;        /* MOUNTED_QUERIES, by a hash of the directory; NULL: none yet */
+    } * queries;        /* MOUNTED_QUERIES slots, indexed by a hash of the directory; NULL: not allocated yet */
     uint64_t stamp;     /* the number of the last query. Those of a later leader are higher */
     uint64_t responded; /* all mounts have answered the queries up to this number */
     uint32_t mounts;    /* the number of connected mounts */

@@ -33,8 +33,8 @@ struct registry_row {
     uint64_t hint_ns;
     uint64_t awaited_ns; /* for an attachment: when a program last waited for its store */
     uint64_t served_ns;  /* for a counter row with a ledger: all inodes due before this time were visited */
-    uint64_t swept;      /* for a counter row: the inode at which writeback_pass_sweep() continues */
-    uint64_t sweep_ns;   /* for a counter row: when writeback_pass_sweep() continues */
+    uint64_t swept;      /* for a counter row: the next queued inode to scan while a restored cluster is paused */
+    uint64_t sweep_ns;   /* for a counter row: when the scan from `swept` continues */
     struct {
         uint64_t wanted_bytes, waited_ns, progress_ns;
         uint64_t large, large_bytes; /* the largest file's inode, and its size */
