@@ -74,7 +74,7 @@ struct worker_periodic {
     bool hurries;          /* the sweep of all blocks searches for missed removals */
     bool missed;           /* the next sweep of all blocks will search for missed removals */
     uint32_t began_beat;   /* the heartbeat at which the sweep of written blocks began */
-    uint32_t written_beat; /* when the next sweep of written blocks is due, or NEVER */
+    uint32_t written_beat; /* the heartbeat at which the next sweep of written blocks is due, or NEVER */
     uint32_t space_beat;   /* no sweep for lack of space begins before this heartbeat */
     bool unfinished;       /* the sweep could not carry out one of the leader's decisions */
     bool swept;            /* all written blocks were swept once since the start */
