@@ -44,7 +44,7 @@ struct block_identity {
     uint32_t directory_id;
     uint8_t cluster[16]; /* uuid */
     uint64_t worker_id;
-    uint64_t created_ns; /* wall clock */
+    uint64_t created_ns; /* when the directory was created, by the wall clock */
     uint32_t kind;       /* enum block_kind */
     uint8_t page_shift;  /* the space of chunks is accounted in steps of 4 KiB << this */
     uint8_t zero[71];
@@ -68,7 +68,7 @@ static_assert(sizeof(struct block_index_mark) == 64, "disk format");
 #define BLOCK_MOUNTED_VERSION 2
 struct block_mounted {
     uint64_t boot;  /* hash of the boot id */
-    uint64_t mount; /* block_io_read_mount_id(); 0: not known */
+    uint64_t mount; /* an id that changes when the file system is remounted; 0: not known */
     uint32_t version;
     uint32_t crc; /* checksum of all fields above */
 } __attribute__((packed));
@@ -153,10 +153,10 @@ struct block_row_dir {
     uint8_t version;
     uint8_t boot_id[16]; /* the boot that synced_checksum_seq belongs to */
     uint64_t synced_checksum_seq;
-    uint64_t hand_inode; /* where eviction continues */
+    uint64_t hand_inode; /* the inode at which eviction continues */
     uint64_t hand_segment;
     struct {
-        uint64_t first, last; /* a range of checksum_seq; 0, 0: unused */
+        uint64_t first, last; /* the checksum_seq range of chunks that may not be on disk; 0, 0: unused */
     } doubt[BLOCK_DOUBTS];
     uint32_t crc;
 } __attribute__((packed));
@@ -216,7 +216,7 @@ struct block_row_segment {
     uint16_t zero;
     uint32_t directory_id;
     uint64_t bytes;    /* the accounted space: the full size at first, the real length once closed */
-    uint64_t exported; /* as in struct block_row_file */
+    uint64_t exported; /* hash of the boot id in which a client got a descriptor of the segment */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_segment) == 28, "disk format");
@@ -265,7 +265,7 @@ struct block_row_block {
         uint32_t reach;       /* the length with unsynced writes; only in files that 0.5 extended (block_unpad.h) */
     };
     union {
-        uint64_t checksum_seq; /* packed: as in struct block_row_chunk */
+        uint64_t checksum_seq; /* if packed: the sequence number of the entry's checksums */
         uint64_t reach_boot;   /* the boot (as in struct block_row_writing) in which `reach` is valid */
     };
     uint32_t crc;
@@ -282,7 +282,7 @@ struct block_row_chunk {
     uint16_t pages;         /* the chunk's accounted space, in 4 KiB; an open chunk may grow that far */
     uint32_t length;        /* checksummed: bytes the CRCs cover */
     uint64_t block_version; /* the block's version when this content was made; above base_version: written */
-    uint64_t checksum_seq;  /* checksummed: see struct block_row_dir */
+    uint64_t checksum_seq;  /* the sequence number that the chunk got with its checksums */
     uint32_t unit_crc[16];  /* checksummed: CRC32C of each 64 KiB unit; 0 for a missing unit */
     uint32_t crc;
 } __attribute__((packed));
@@ -321,7 +321,7 @@ static_assert(sizeof(struct block_row_torn) == 37, "disk format");
 struct block_row_role {
     uint8_t version;
     uint8_t role;     /* enum block_role */
-    uint32_t since_s; /* wall clock */
+    uint32_t since_s; /* when the copy got this role, by the wall clock */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_role) == 10, "disk format");

@@ -28,7 +28,7 @@ enum block_io_op {
     BLOCK_IO_LINK,
     BLOCK_IO_INDEX_READ,
     BLOCK_IO_INDEX_WRITE,
-    BLOCK_IO_INDEX_SYNC, /* checked besides INDEX_WRITE when a batch is to be synced */
+    BLOCK_IO_INDEX_SYNC, /* a batch that is synced; tests can fail it apart from BLOCK_IO_INDEX_WRITE */
     BLOCK_IO_OPS
 };
 

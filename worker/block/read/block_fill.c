@@ -127,7 +127,7 @@ static uint64_t choose_chunks(struct block_fill *f, uint64_t range, uint64_t *re
     pthread_mutex_lock(&s->lock);
     uint64_t mine = range & ~b->present & ~b->filling;
     uint32_t length = f->place.length;
-    if (block_dirty(b)) { /* what lies beyond the base is zeros, not to be fetched */
+    if (block_dirty(b)) { /* fetch only the part that the under file system has; zeros follow it */
         mine &= bits_run(0, block_chunk_count(min(b->base_length, b->length)));
         length = b->length;
     }
@@ -358,7 +358,7 @@ static int commit_packed(struct block_fill *const *fills, const struct block_ent
     block_claim(s, fills[0]->block);
     do {
         const struct block_fill *f = fills[n];
-        (void)set_version(f); /* the row is written anyway */
+        (void)set_version(f); /* ignore whether the row has changed, since the next line writes it anyway */
         block_put_packed_row(batch, f->block, segment->key, entries[n].offset, f->units[0].crc, checksum_seq);
         bytes += block_packed_bytes(f->place.length);
     } while (++n < count && fills[n]->place.attachment == attachment && block_try_claim(s, fills[n]->block));

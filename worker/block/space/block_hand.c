@@ -251,7 +251,7 @@ static int pass_segment(struct block_store *s, struct pass *p, uint64_t id)
     pthread_mutex_lock(&s->lock);
     list_for_each (e, &f->blocks)
         p->in_use |= block_clean_chunks(list_entry(e, struct block, of_file)) != 0;
-    p->lowered |= p->in_use; /* assume that its data has aged; only block_clear.c knows */
+    p->lowered |= p->in_use; /* assume that the segment's clean data has come closer to eviction */
     block_file_unhold_locked(s, f);
     pthread_mutex_unlock(&s->lock);
     return 0;

@@ -157,13 +157,14 @@ struct block_store {
     uint64_t held_bytes; /* rarely read (cold) bytes that eviction could take if clients closed their descriptors */
     uint64_t recall_at;  /* no client is asked to close descriptors until stats.filled_bytes reaches this */
     uint64_t filling;    /* the part of `reserved` that is for clean data */
-    uint64_t left_ns;    /* when `left` last changed */
+    uint64_t left_ns;    /* when the count of bytes in unlinked, open files (`left`) last changed */
     uint64_t wanted;     /* bytes that a write waits for, and that clean data may not take */
     uint64_t wanted_until_ns; /* when `wanted` expires */
     uint64_t clean_news;      /* counts the changes that may have made data evictable */
     struct list space_queue;  /* threads that found no space, oldest first; only the first evicts (block_reserve.c) */
 
-    uint64_t checksum_seq_next, checksum_seq_limit; /* next number; numbers below the limit may be given out */
+    /* The next sequence number for checksums, and the end of the numbers that may be given out. */
+    uint64_t checksum_seq_next, checksum_seq_limit;
     /* [id_next, id_end): unused file ids that already have their `creating` row. */
     uint64_t id_next, id_end, id_limit;
     bool limit_busy;
@@ -178,7 +179,7 @@ struct block_store {
     uint64_t hand_inode, hand_segment;
     uint32_t hand_index;
     uint64_t compact_next;        /* the next segment to check for compaction; guarded by evict_lock */
-    struct block_cooling cooling; /* guarded by evict_lock */
+    struct block_cooling cooling; /* how fast eviction turns warm blocks cold; guarded by evict_lock */
 
     /* The last eviction that freed nothing: its error, the bytes that it needed, and clean_news at that time. Guarded
      * by evict_lock. */
@@ -198,7 +199,7 @@ struct block_store {
     bool is_tmpfs, can_query_page_cache;
     bool is_open;                    /* the recovery at start is over */
     uint64_t fs_file_bytes_max;      /* the largest file of the file system */
-    _Atomic uint64_t file_bytes_max; /* block_store_file_bytes_max() */
+    _Atomic uint64_t file_bytes_max; /* the largest file size that the file system and RLIMIT_FSIZE allow */
 
     /* Sorted keys of the blocks that were being written at a power cut (block_interrupted.h). */
     struct block_key *interrupted;
@@ -208,10 +209,10 @@ struct block_store {
     uint64_t mark_ns;                      /* when index.mark was written last */
     uint64_t names;                        /* counts the directory entries that were created for data files */
     uint64_t folder_synced[BLOCK_FOLDERS]; /* for each folder: the value of `names` up to which it is synced */
-    uint64_t group_names;                  /* `names` at the last check of block_group.c */
+    uint64_t group_names;                  /* the value of `names` when block_group.c last tried a group sync */
     bool group_works, group_busy;
     uint64_t quiet_until_ns;         /* block_store_io_error() logs nothing before this time */
     bool sync_failed;                /* a sync has failed, so unsynced data may turn into zeros at any time */
-    _Atomic int failed;              /* set under the lock */
+    _Atomic int failed;              /* 0, or the error for which the store has failed; set under the lock */
     struct block_store_status stats; /* only the counters are kept here */
 };

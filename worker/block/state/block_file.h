@@ -19,7 +19,7 @@ struct block_file {
     uint64_t named;              /* store.names when the file's newest directory entry was created */
     uint64_t key;                /* inode, or id of a segment or bundle */
     uint64_t id;
-    uint64_t exported;  /* as in struct block_row_file */
+    uint64_t exported;  /* hash of the boot id in which a client got a descriptor of the file */
     uint64_t condemned; /* bytes of dropped chunks, which leave `used` only when the file is unlinked */
     /* The evictable bytes of the file's blocks in memory: those read repeatedly, and the others (block_evict.h). */
     uint64_t warm_bytes, cold_bytes;
@@ -49,7 +49,7 @@ struct block_file {
     bool retired;  /* unlinked, no longer in the table */
     /* The following flags are only hints, unless the thread holds the store's lock or has claimed the file. */
     _Atomic bool exists; /* the file has its row, or gets it with the current batch */
-    _Atomic bool lost;   /* as in struct block_row_file */
+    _Atomic bool lost;   /* the index has lost the rows of the file's written data */
     /* The following fields detect a truncation by another program (block_size.h). */
     _Atomic bool knows_size; /* the file's size was checked since loading, also against unloaded blocks */
     _Atomic bool tearing;    /* a thread is still marking the truncated ranges as lost */

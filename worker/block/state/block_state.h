@@ -31,18 +31,19 @@ struct block {
     uint32_t index, length, base_length, attachment;
     uint32_t allocated;          /* the space of open chunks is accounted up to this offset */
     uint32_t durable;            /* if dirty: the bytes that are on disk, as in the row */
-    uint32_t in_file;            /* as in struct block_row_block */
+    uint32_t in_file;            /* how far the file on disk reaches into the block, if that is dirty and not packed */
     uint32_t truncations;        /* how often the block, or its part of the file, became shorter */
     struct block_stretches torn; /* lost bytes: reads give -CV_DATA_DAMAGED */
     /* The lost ranges as the index row has them. Unlike in `torn`, rewritten bytes stay in them until they are
      * synced. */
     struct block_stretches mended;
-    struct block_stretches gaps;   /* some of the newest ranges that were never written */
-    uint64_t blank;                /* chunks that were opened for a write which has not begun yet */
-    struct block_stretches filled; /* as in struct block_row_writing */
-    uint32_t entry_offset;         /* if packed: the entry's offset in its segment or bundle */
-    uint32_t entry_crc[2];         /* if packed: the CRC of each 64 KiB unit */
-    uint32_t next_offset;          /* where the last read ended */
+    struct block_stretches gaps; /* some of the newest ranges that were never written */
+    uint64_t blank;              /* chunks that were opened for a write which has not begun yet */
+    /* Holes below the synced length that are being written; a power cut may lose that data. */
+    struct block_stretches filled;
+    uint32_t entry_offset; /* if packed: the entry's offset in its segment or bundle */
+    uint32_t entry_crc[2]; /* if packed: the CRC of each 64 KiB unit */
+    uint32_t next_offset;  /* where the last read ended */
     struct {
         uint8_t chunk;
         uint16_t units;  /* mask of the 64 KiB units that this pass has read */

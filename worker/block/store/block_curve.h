@@ -30,7 +30,7 @@ void block_curve_feed(struct block_curve *c, const struct block_samples *samples
 /* The simulation's results. Old reads fade: those of a day ago count half. */
 struct block_curve_figures {
     uint64_t capacity, read_bytes, samples;
-    uint64_t missed_bytes[BLOCK_CURVE_SIZES]; /* at most read_bytes */
+    uint64_t missed_bytes[BLOCK_CURVE_SIZES]; /* for each simulated size: the part of read_bytes that would miss */
     uint64_t fetched_bytes; /* the part of read_bytes that the worker has really fetched, by the sample */
 };
 struct block_curve_figures block_curve_figures(struct block_curve *c);

@@ -23,7 +23,7 @@ int block_store_list(struct block_store *s, struct block_cursor *cursor, struct 
             break;
         *cursor = (struct block_cursor){inode, index, true, one_file};
         if (row.file_id == 0)
-            continue; /* the row keeps only an epoch */
+            continue; /* skip a block without data, whose row keeps only an epoch */
         out[n++] = (struct block_info){
             .inode = inode,
             .index = index,

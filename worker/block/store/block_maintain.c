@@ -46,7 +46,7 @@ static int compact(struct block_store *s)
             r = 0;
     }
     if (r == 0 && !found && n < COMPACT_AT_A_TIME)
-        s->compact_next = 0; /* start over */
+        s->compact_next = 0; /* the next search for a segment to compact begins at the first one */
     if (r < 0 || !found)
         return r < 0 ? r : 0;
     struct block_freed freed = {0};

@@ -21,7 +21,7 @@ struct block_change {
     uint32_t attachment;
     bool truncating; /* the bytes from `length` on become zeros: nobody else writes to the file */
     bool row;        /* the block's own row changes */
-    bool all_clean;  /* all present content becomes the base */
+    bool all_clean;  /* no chunk that is present counts as written any longer */
     bool watch;      /* the block is going to be written, so the index must mark it (BLOCK_ROW_WRITING) */
     bool retorn;     /* the change alters the lost ranges (`torn`); the block has no writer */
     bool sync;

@@ -485,7 +485,7 @@ static int make_clean(struct block_store *s, const struct block_key *key, uint64
         if (block_stretches_any(&b->torn))
             r = -CV_DATA_DAMAGED; /* a block with lost bytes cannot have been uploaded whole */
         else if (b->filling)
-            r = -CV_BUSY; /* a fill of base content has to end first */
+            r = -CV_BUSY; /* a running fetch into the block has to end first */
         f = b->file;
         f->refs++;
         pthread_mutex_unlock(&s->lock);

@@ -165,7 +165,7 @@ static int sync_all(struct block_store *s, bool streams_too)
         block_file_unhold(s, f);
     }
     if (r < 0 && !is_loss(s, r))
-        return r; /* the sync mark does not advance */
+        return r; /* leave synced_checksum_seq unchanged, since the data may not be on disk */
     pthread_mutex_lock(&s->lock);
     row = s->row;
     if (r < 0)
