@@ -24,18 +24,18 @@ struct worker_core {
     struct worker_jobs *jobs;
     struct rdma_service *rdma; /* may be NULL */
     struct loop *background;
-    struct worker_master *master;     /* use it only on the background loop */
-    struct worker_volumes *volumes;   /* any thread may use it */
-    struct worker_exports *exports;   /* any thread may use it */
-    struct worker_history *history;   /* any thread may use it */
-    struct worker_fences *fences;     /* any thread may use it */
-    struct worker_lost lost;          /* any thread may use it */
-    struct worker_fill *fill;         /* any thread may call worker_fill_want() */
-    struct worker_outcomes *outcomes; /* use it only on the background loop */
-    struct fill_peers *peers;         /* use it only on the background loop */
-    struct host_copies *host_copies;  /* any thread may use it */
-    struct reader_trees *trees;       /* any thread may use it */
-    struct saved_blocks *saved;       /* any thread may use it */
+    struct worker_master *master;     /* the connection to the leader; background loop only */
+    struct worker_volumes *volumes;   /* the block stores of all directories; any thread */
+    struct worker_exports *exports;   /* which sessions hold descriptors of which files; any thread */
+    struct worker_history *history;   /* why each block was last fetched, for cv why; any thread */
+    struct worker_fences *fences;     /* the epochs under which writes are refused; any thread */
+    struct worker_lost lost;          /* unreadable written blocks, to report to the leader; any thread */
+    struct worker_fill *fill;         /* fetches missing content; any thread may call worker_fill_want() */
+    struct worker_outcomes *outcomes; /* results of requests to stores and peers; background loop only */
+    struct fill_peers *peers;         /* the other workers, as sources of cached data; background loop only */
+    struct host_copies *host_copies;  /* other workers' blocks that are cached for this host; any thread */
+    struct reader_trees *trees;       /* trees of workers that distribute popular blocks; any thread */
+    struct saved_blocks *saved;       /* which workers have the recently uploaded blocks; any thread */
     _Atomic uint64_t served_bytes;
     _Atomic uint64_t written_bytes;
     _Atomic uint64_t filled_bytes;

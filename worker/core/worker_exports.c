@@ -66,7 +66,7 @@ struct worker_exports {
     struct buf changes; /* records to append */
     bool whole;         /* the file plus `changes` equals the table; else rewrite the file */
 
-    _Atomic uint64_t number; /* the counter of worker_exports_number(); needs no lock */
+    _Atomic uint64_t number; /* numbers the calls of clients that do not number them; needs no lock */
 };
 
 /* ---- the table; lock held ---- */

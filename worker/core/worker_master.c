@@ -49,7 +49,9 @@ struct worker_master {
     struct loop *loop;
     struct rpc_leader *leader;
     bool open;
-    bool cloned, foreign, host_noted; /* see worker_clone.h */
+    /* The worker is a copy of another worker; its disks last served on another host; this process has tried to record
+     * its host's name on disk. */
+    bool cloned, foreign, host_noted;
     enum state state;
     uint32_t pause_ms;       /* pause before the next attempt to register with the leader */
     int last_error;          /* the error that was logged last */

@@ -9,7 +9,7 @@
 /* The state of the reports. Initialize it with zeros. */
 struct worker_usage {
     struct worker_call call;
-    struct buf stores, directories; /* the report that has no response yet */
+    struct buf stores, directories; /* the two lists of the usage report that the leader has not acknowledged yet */
     uint32_t count, directory_count;
     uint64_t id;
     bool sending;
