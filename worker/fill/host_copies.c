@@ -22,7 +22,7 @@ struct copy {
 /* A block that was read from another host. */
 struct remote_read {
     struct recent_block block;
-    uint64_t travelled; /* host_copies.travelled before this read */
+    uint64_t travelled; /* the bytes that had been read from other hosts before this read */
     uint32_t offset;
     bool known;
 };

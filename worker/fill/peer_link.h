@@ -10,7 +10,8 @@ struct peer_link;
 
 /* One request to another worker. Zero it before its first use. */
 struct peer_call {
-    void (*done)(struct peer_call *call, int result, const struct rpc_frame *f); /* as rpc_call.done */
+    /* Called with the response, or an error. */
+    void (*done)(struct peer_call *call, int result, const struct rpc_frame *f);
     /* Set it if the response carries data. It handles the response on the connection's loop. done() then gets its
      * result, and no frame. The request's message must stay valid until then. */
     int (*receive)(struct peer_call *call, const struct rpc_frame *f);

@@ -57,7 +57,7 @@ struct run_kind {
     bool ahead, pin, load; /* load: only jobs wait for this fetch */
     bool host_copy;        /* the fetched chunks count as a host copy (host_copies.h) */
     uint8_t tiers;
-    uint32_t purpose; /* as in struct fill_wait */
+    uint32_t purpose; /* BLOCK_LOAD or BLOCK_PIN, which is passed on to a peer for cv why */
 };
 
 /* Returns the priority with which a range fetch waits for a slot, and then for a connection. */
@@ -172,7 +172,9 @@ void run_pack(struct fetch_run *r, void (*done)(struct disk_task *, int), void (
 /* What fetching some chunks has cost. flight_settle() reports that these chunks are readable: it adds the cost to the
  * requests that wait for them, and completes those that need no others. */
 struct fill_cost {
-    uint64_t fetched, missed, peer; /* as in struct fill_wait */
+    /* Bytes that this worker, and that any worker, fetched from the under file system; a worker that supplied chunks,
+     * or 0. */
+    uint64_t fetched, missed, peer;
 };
 void flight_settle(struct flight *f, uint64_t chunks, struct fill_cost cost);
 /* Complete a waiting request early with `result`, and keep fetching its chunks as read-ahead. If memory is short, the
