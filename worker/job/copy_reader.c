@@ -16,7 +16,7 @@
 struct reading {
     struct copy_reader *reader;
     struct ufs_read *read;
-    uint64_t needs; /* the read starts when task.allowed reaches this */
+    uint64_t needs; /* the read waits until the job's driver allows the task this many bytes */
     bool cancelled;
     struct loop_timer timer;
     struct curvine_request request;

@@ -36,7 +36,7 @@ struct copy_task {
     /* The task's results follow. */
     bool unchanged;
     char dropped[sizeof(((struct ufs_op *)0)->message)];
-    char why[JOB_WHY_SIZE]; /* after a success: what the destination could not hold */
+    char why[JOB_WHY_SIZE]; /* why the task failed; after a success: what the destination could not store */
 };
 
 /* The caller must set client_thread.give_up to &t->cancelled. After an error an upload may be open. */

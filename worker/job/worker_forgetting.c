@@ -55,7 +55,7 @@ struct worker_forgetting {
     /* Only this module's thread uses the following fields. */
     struct curvine *cv;
     struct position at;
-    unsigned round_pages; /* at most ROUND_PAGES */
+    unsigned round_pages; /* how many pages a round may scan; halved after a slow round */
     /* How long this pass has taken, and how many files the leader has forgotten or recalled in it. */
     uint64_t pass_ns, pass_files;
 };
@@ -69,7 +69,7 @@ struct round {
     struct worker_forgetting *f;
     struct position at;
     uint64_t period;    /* the leader's period at the round's first page */
-    struct buf offered; /* rec_file_name */
+    struct buf offered; /* the files that the leader offers to forget (rec_file_name) */
     struct buf files;   /* struct file: the offered files, sorted by inode */
     uint32_t count;
     unsigned pages;
@@ -182,7 +182,7 @@ static int mark_cached(struct round *n)
 /* ---- forgetting ---- */
 
 struct list_of_files {
-    struct buf files; /* rec_file_name */
+    struct buf files; /* `count` encoded rec_file_name */
     uint32_t count;
 };
 

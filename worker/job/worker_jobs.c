@@ -81,7 +81,7 @@ static int claim_and_drive(struct driven *d, struct curvine **cv)
     job_claim(job, d->all->name);
     r = job_record_put(*cv, job, 0, (struct text){0});
     if (r < 0)
-        return r == -CV_CONFLICT ? 0 : r; /* another worker was faster */
+        return r == -CV_CONFLICT ? 0 : r; /* a conflict means that another worker has claimed the job first */
     r = job_session_take_job((char *)d->all->masters.p, d->all->options, job, cv);
     if (r < 0)
         return r == -CV_KEY_REVOKED || r == -CV_KEY_EXPIRED ? end_without_key(*cv, job, r) : r;
@@ -106,7 +106,7 @@ static void *drive(void *arg)
     curvine_close(cv);
     d->ended = true;
     if (r == 0)
-        worker_jobs_wake(d->all); /* another job may wait for this place */
+        worker_jobs_wake(d->all); /* this job has ended, so a waiting job may start */
     return NULL;
 }
 
