@@ -34,7 +34,7 @@ struct copy {
     struct copy_outcome *outcome;
     struct part parts[COPY_WORKERS_MAX], *target; /* the sources come first */
     uint32_t sources, count, chunks;
-    bool broken, whole; /* a source has failed half way; each chunk has a source */
+    bool broken, whole; /* broken: a source has failed half way. whole: each chunk has a source */
     /* The earlier versions with the same content (block_lineage.h) that all sources share. */
     struct rec_lineage lineage;
     struct buf response, data;

@@ -14,7 +14,9 @@ struct worker_audit {
     _Atomic bool requested;
     bool running;
     struct rec_block_id at;
-    uint64_t losses, missing; /* losses_of() when the audit began, and the missing blocks that the audit has found */
+    /* losses: the counts of lost blocks and of changes of the volumes when the audit began, packed into one value.
+     * missing: how many missing blocks the audit has found. */
+    uint64_t losses, missing;
 };
 
 static int report(struct worker_audit *a, enum replica_cause cause, const struct rec_lost_block *blocks, uint32_t count)

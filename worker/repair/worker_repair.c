@@ -32,7 +32,7 @@ struct worker_repair {
     struct worker_core *core;
     struct buf masters;
     struct curvine *cv;
-    struct buf failures; /* repair_failure, for the next repair_take */
+    struct buf failures; /* failed repairs (repair_failure), which the next repair_take reports */
     uint32_t failure_count;
 };
 
