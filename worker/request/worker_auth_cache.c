@@ -43,7 +43,7 @@ struct span {
  * whether that is needed again. */
 struct crowding {
     uint64_t id, until_ns;
-    uint32_t displaced; /* entries displaced since the watched one */
+    uint32_t displaced; /* how many valid entries were displaced since the entry `id` was */
 };
 
 /* The leader's response about a key or a user as a whole. */
@@ -85,7 +85,7 @@ struct worker_auth_cache {
     /* The connection may use the role that its key's other connections got, without asking the leader. */
     bool shares_role;
     uint64_t until_ns, grace_until_ns;
-    struct capability job, *files; /* files: by hash; made at the first use */
+    struct capability job, *files; /* cached rights to one job, and to files: a hash table, allocated at first use */
     uint32_t file_count;
     struct crowding file_crowding;
     struct list questions;
@@ -202,7 +202,7 @@ static bool is_crowded(struct crowding *c, uint32_t slots, uint64_t id, uint64_t
 
 static void warn_of_bound(uint64_t count, const char *what)
 {
-    static _Atomic uint64_t silent_until_ns; /* shared by all caches */
+    static _Atomic uint64_t silent_until_ns; /* the warning is not repeated before this time, by any cache */
     if (clock_ns() < silent_until_ns)
         return;
     silent_until_ns = clock_ns() + WARN_NS;

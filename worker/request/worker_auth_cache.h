@@ -26,7 +26,7 @@ struct worker_auth_cache_options {
     struct worker_master *master; /* use it only on the background loop */
     void (*serve)(struct rpc_request *rpc, void *user);
     void *user;
-    uint64_t bytes; /* worker.rights_bytes */
+    uint64_t bytes; /* the memory limit for one client's cached rights (worker.rights_bytes) */
 };
 
 /* For rpc_server_options.admit. It admits everybody, since the cache checks each request. */

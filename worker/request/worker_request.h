@@ -99,15 +99,19 @@ struct worker_request {
     /* The following fields come from the message. */
     struct rec_block requested;
     struct rec_block block; /* `requested`, or after worker_block_resolve() the version that is read for it */
-    uint32_t content;       /* bytes of the block that are content */
+    uint32_t content;       /* the length of the block's data: valid_length, or base_length without an epoch */
     uint32_t offset, length, flags;
-    uint32_t first, count;  /* the chunks of a block_fill */
-    uint64_t session;       /* the connection's session */
-    uint64_t have, gone;    /* fields of block_open */
-    uint64_t order;         /* the call's number in block_open and block_release (worker_exports.h) */
-    uint64_t boot, expires; /* fields of block_write */
-    uint32_t crc;           /* the checksum of a block_write's data */
-    const uint8_t *data;    /* a write's data: after the message, or in shared memory */
+    uint32_t first, count; /* the chunks of a block_fill */
+    uint64_t session;      /* the connection's session */
+    /* block_open: the id of the file whose descriptor the client has, and the chunks that it found missing from the
+     * page cache. */
+    uint64_t have, gone;
+    uint64_t order; /* the call's number in block_open and block_release (worker_exports.h) */
+    /* block_write: the worker's boot id as the writer knows it, and the time after which the write is refused; 0: not
+     * given. */
+    uint64_t boot, expires;
+    uint32_t crc;        /* the checksum of a block_write's data */
+    const uint8_t *data; /* a write's data: after the message, or in shared memory */
     struct worker_memory *memory;
 
     /* Where the block is: worker_request_route(). */
@@ -132,7 +136,7 @@ struct worker_request {
     bool verified; /* the chunks were verified for this read */
     bool counted;  /* the store has counted this read as a use */
     bool whole;
-    bool direct; /* the field `direct` of block_open_whole */
+    bool direct; /* block_open_whole: the client wants a second descriptor, with O_DIRECT */
     int direct_fd;
     struct rpc_release release;
     struct buf out; /* a response encoded on a disk thread */
@@ -201,7 +205,7 @@ uint64_t worker_block_readable(const struct worker_request *q, const struct bloc
  * -CV_BUSY; -CV_NO_SPACE. */
 int worker_block_contact(struct block_store *s, const struct rec_block *b);
 int worker_block_contact_to_write(struct block_store *s, const struct rec_block *b,
-                                  uint32_t first_bytes); /* first_bytes: as in struct block_grant */
+                                  uint32_t first_bytes); /* first_bytes: the size of an expected write at offset 0 */
 
 /* Find which of the chunks are missing and can be fetched. Fast. Errors: -CV_NOT_PREPARED call block_prepare();
  * -CV_DATA_DAMAGED; -CV_STALE_EPOCH a newer version is here. */
