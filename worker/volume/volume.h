@@ -71,7 +71,7 @@ struct volume {
     char reason[200]; /* why the volume has failed, or cannot leave */
 
     _Atomic enum tier tier;
-    _Atomic uint64_t size;          /* the size that worker.dirs gives */
+    _Atomic uint64_t size;          /* the volume's capacity in bytes, as set in worker.dirs */
     _Atomic uint64_t full_until_ns; /* a write has found no space, so new blocks go elsewhere until this time */
     _Atomic bool abandoned;         /* the volume is leaving, and its clean data no longer counts */
     /* The volume is leaving and empty, so it takes no written data, even as the last resort. */
@@ -84,7 +84,7 @@ struct volume {
     _Atomic uint64_t unsaved_bytes; /* the dirty bytes, without those of scratch space with --evict */
     _Atomic uint64_t fullest_bytes; /* the most unsaved bytes that one attachment has */
     _Atomic uint32_t fullest;
-    _Atomic uint64_t taken_bytes;        /* written or allocated since the start */
+    _Atomic uint64_t taken_bytes;        /* bytes written or allocated in this volume since the start */
     _Atomic uint64_t unevictable_offset; /* this plus taken_bytes estimates the bytes that cannot be evicted */
     _Atomic bool counted;                /* the maintenance has computed the byte counts above */
 
@@ -155,7 +155,7 @@ struct worker_volumes {
     _Atomic bool plain;            /* `lone` is the only volume of all, and no move of a block is unfinished in it */
     _Atomic uint32_t missing;      /* failed volumes that may have written data */
     _Atomic uint32_t tiers;        /* the set of tiers in service */
-    _Atomic uint32_t generation;   /* rises when the set changes, which invalidates the cached locations of blocks */
+    _Atomic uint32_t generation;   /* rises when the set of volumes changes, which invalidates the routes */
     _Atomic uint32_t failures;     /* failures of volumes since the start */
     _Atomic bool had_disk;         /* some volume is or was a disk */
     _Atomic bool has_shares;       /* some policy has a cache share */
@@ -163,7 +163,9 @@ struct worker_volumes {
     _Atomic uint64_t promoted, demoted, trimmed, expired;
 
     struct route_shard shards[VOLUME_ROUTE_SHARDS];
-    _Atomic uint32_t copies[VOLUME_COPY_COUNTS]; /* blocks copied by moves, by inode: see volume_copies_of() */
+    /* Counts the blocks that moves have copied, by inode modulo the size. If a count changes during a call that changes
+     * all volumes, the call is repeated. */
+    _Atomic uint32_t copies[VOLUME_COPY_COUNTS];
 
     /* The following fields belong to volume_queue.c and volume_work.c. */
     struct io_queue shared_queue;
@@ -178,7 +180,7 @@ struct worker_volumes {
     /* The last volume failure whose lost blocks are not all in `losses`; it applies to every inode. */
     uint32_t lost_all;
     struct buf policies; /* struct volume_policy, by attachment */
-    double fraction;     /* worker_volumes_set_fraction(); 0: not known */
+    double fraction;     /* this worker's share of the cluster's cached blocks; 0: not known */
     uint32_t requested_attachment;
     uint64_t requested_ns;
     struct buf next_dirs;             /* struct worker_dir: what worker_volumes_set_dirs() has left for the thread */
@@ -191,7 +193,7 @@ struct worker_volumes {
     /* Owned by the service thread. */
     pthread_t thread;
     uint32_t next_id, saved_failures, seen_generation;
-    uint64_t sequence, next_boot; /* fields of the inventory file (volume_format.h) */
+    uint64_t sequence, next_boot; /* the inventory file's sequence number; the boot id for writers after a restart */
     bool has_inventory;
 };
 

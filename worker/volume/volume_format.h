@@ -27,7 +27,7 @@ struct volume_inventory_head {
 static_assert(sizeof(struct volume_inventory_head) == 48, "disk format");
 
 struct volume_inventory_entry {
-    uint64_t boot; /* block_store_boot(); 0: the volume was away already */
+    uint64_t boot; /* the boot id of the volume's store; 0: the volume was already out of service */
     uint32_t id;
     uint16_t path_bytes;
     uint8_t tier;

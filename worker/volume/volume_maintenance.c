@@ -27,7 +27,8 @@ struct volume_maintenance {
     struct volume *volume;
     struct block_cursor cursor; /* how far this pass has got */
     struct block_unevictable unevictable;
-    struct buf counting, counted;  /* struct share: of this pass, and of the last whole one */
+    /* attachments' shares (struct share): from the running pass, and the last complete one. */
+    struct buf counting, counted;
     uint64_t changes, taken_bytes; /* the store's changes and the volume's taken_bytes when the last pass began */
     struct thread thread, flow;
 };

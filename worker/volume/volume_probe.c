@@ -32,7 +32,7 @@ struct volume_probe {
     int fd; /* the file that write_page() writes */
     struct {
         uint64_t steps;
-        uint32_t probes; /* our probes since `steps` last changed */
+        uint32_t probes; /* how many of our probes have found the other volume in the same test of its disk */
     } seen[WORKER_VOLUMES_MAX];
     struct thread thread;
 };

@@ -20,7 +20,7 @@
 struct excess {
     uint32_t attachment;
     uint64_t allowed;               /* bytes that the attachment may hold, raised after writers waited in vain */
-    uint64_t had;                   /* bytes at the last check */
+    uint64_t had;                   /* the bytes that the attachment held at the last check */
     uint64_t refused_ns, waited_ns; /* when a write was last refused, and first refused since a deletion */
 };
 

@@ -41,7 +41,7 @@ static void set_state(struct volume *vol, enum volume_state state)
     vol->has_served |= joins;
     if (missing || tiers & TIER_SET_DISKS)
         v->had_disk = true;
-    v->plain = false; /* the service thread sets it again if it still holds */
+    v->plain = false; /* the service thread sets `plain` again if there is still just one volume, without moves */
     if (joins)
         v->lone = lone;
     else

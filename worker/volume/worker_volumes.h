@@ -231,6 +231,6 @@ unsigned worker_volumes_tiers(const struct worker_volumes *v);
 /* Bytes that were moved or dropped since the start. */
 struct volume_totals {
     uint64_t promoted, demoted; /* moved to a faster tier, and to a slower or equal one */
-    uint64_t trimmed, expired;  /* dropped for a cache share; for a TTL */
+    uint64_t trimmed, expired;  /* bytes dropped to keep a cache share's limit, and because their TTL ended */
 };
 struct volume_totals worker_volumes_totals(const struct worker_volumes *v);
