@@ -14,8 +14,10 @@
 #include "cli/rpc/cluster_view.h"
 
 enum raft_step_kind {
-    STEP_ADD,      /* goal: the node is a member, and a learner until it is promoted */
-    STEP_CATCH_UP, /* goal: the node has nearly all entries, can lead, and has responded since the step began */
+    STEP_ADD, /* goal: the node is a member, and a learner until it is promoted */
+    /* goal: the node has nearly all entries, and has responded since the step began. Unless the node is journal-only,
+     * it can also lead. */
+    STEP_CATCH_UP,
     STEP_PROMOTE,
     STEP_DEMOTE,
     STEP_REMOVE,

@@ -20,7 +20,8 @@
 #define REQUEST_INTERVAL_NS (200 * NS_PER_MS)
 #define REQUEST_NS          (10 * NS_PER_S)
 #define GRACE_NS            (5 * NS_PER_S) /* the longest time from the end of an upload until all workers know of it */
-/* The usual time until workers know of an upload; a file is not uploaded for space sooner. */
+/* The usual time until workers learn that an upload has ended, and can evict its blocks. A writer waits this long after
+ * the uploads of other files, before it has its own file uploaded to free space. */
 #define SETTLE_NS     (2500 * NS_PER_MS)
 #define NONE_NS       NS_PER_S /* the response that no uploads will free space applies to all files for this long */
 #define MOVE_NS       (10 * NS_PER_S) /* a move that takes longer has failed */

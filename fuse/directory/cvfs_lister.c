@@ -8,7 +8,7 @@
 #include "fuse/cvfs_internal.h"
 #include "fuse/directory/cvfs_lister.h"
 
-#define AHEAD_MAX  32u /* the most prefetched pages of one listing */
+#define AHEAD_MAX  32u /* a listing stops prefetching while more than this many of its pages are unread */
 #define TIMEOUT_MS 500 /* the timeout is short, since a request that waits for the page cannot be interrupted */
 #define FRESH_NS   NS_PER_S
 

@@ -389,8 +389,9 @@ static struct renewal *branch_new(const struct renewal *t, struct import_directo
     return NULL;
 }
 
-/* Starts a parallel listing (a branch) at the directory if lookups earn credit faster than pages can spend it. Returns
- * the listing that now has the credit. */
+/* Starts a parallel listing (a branch) at the directory if the renewal lags behind the lookups. Each lookup adds its
+ * cost in HEADs to the renewal's credit (t->heads), and each page subtracts its own cost. So unspent credit shows the
+ * lag. Returns the new branch, which takes over the credit, or else t. */
 static struct renewal *branch_if_behind(struct renewal *t, struct import_directory *d, uint64_t now)
 {
     const bool is_behind = t->requesting && t->heads >= BEHIND_PAGES * IMPORT_PAGE_HEADS && !has_arrived(t, d);

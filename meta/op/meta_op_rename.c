@@ -28,8 +28,9 @@ struct rename {
     bool is_last; /* the old directory has no other visible name */
 };
 
-/* Has the rename gone to the bucket already? Then the bucket decides RENAME_NOREPLACE, since the target's object was
- * there first. */
+/* Returns whether the bucket checks RENAME_NOREPLACE, although the target exists in the namespace. That is so with --rw
+ * once an earlier attempt has begun this rename in the bucket (writeback_first.c). The bucket can decide, because a
+ * target file appears there before it appears in the namespace. */
 static bool bucket_decides(const struct rename *n)
 {
     return writeback_goes_first(n->u, n->parent.attachment) && writeback_has_intent(&n->moved) &&

@@ -9,7 +9,7 @@
  *     HISTOGRAMS(op_ns, op, OP_COUNT, op_names, "...")
  *     GAUGE(used_bytes, "bytes in use in all directories")                     computed at the scrape
  *     TOTAL(evicted_bytes, "bytes evicted since start")                        the same, but it only grows: a counter
- *     GAUGES(dir_used_bytes, dir, "bytes in use in this directory")            any number of labels, at the scrape
+ *     GAUGES(dir_used_bytes, dir, "bytes in use in this directory")            a value per label, at the scrape
  *
  * Each thread that counts has a private block (the set's struct) and is the only one to write it: counting is a
  * plain load, add and store, no locked instruction, no shared cache line. A scrape sums the blocks and computes the

@@ -29,8 +29,8 @@ enum stale_flag {
     /* For fsync: the workers also become stale in all rows whose replicas may differ (unsettled rows), and every other
      * row needs another replica. */
     STALE_UNSYNCED = 1,
-    /* A worker has lost writes: refuse if a block has another version, since that worker may have been the source of a
-     * copy. */
+    /* A failed worker has lost unsynced writes. The leader refuses the request if a block's version differs from the
+     * one in the request. The other replicas may then be copies from that worker, and lack the same writes. */
     STALE_REBOOTED = 2,
     /* A reader reports the failure, and has not tried the other replicas: refuse unless one of them is up. */
     STALE_READ = 4,

@@ -179,7 +179,7 @@ void worker_request_respond_out(struct worker_request *q, int r);
 /* Count the request and release q, after another function of rpc_server.h has responded. q->rpc is gone by then. */
 void worker_request_done(struct worker_request *q, int error);
 
-/* Returns whether the client no longer waits for the response, or will not when it is ready. */
+/* Returns whether the request was cancelled or its deadline has passed, so that nobody waits for the response. */
 bool worker_request_dead(const struct worker_request *q);
 
 /* Check the block of a request, and set q->requested and q->content. Errors: -EINVAL; for a block whose replicas may

@@ -77,7 +77,8 @@ static void step_describe(struct ledger *l, struct writeback_item *t, const stru
     task.flags |= (again ? WRITEBACK_AGAIN : 0) | (s->checks ? WRITEBACK_CHECK : 0) | (s->early ? WRITEBACK_EARLY : 0) |
                   (t->inode.writeback_flags & MARK_EMPTIED ? WRITEBACK_IF_MISSING : 0);
     const struct ledger_key *k = ledger_item_key(l, t, row->key);
-    task.expect = ledger_key_object(k); /* K1: the request is conditional */
+    /* The request is conditional on the object that the ledger knows at this key (rule K1 of ledger_plan.c). */
+    task.expect = ledger_key_object(k);
     /* A directory that takes another directory's key inherits nothing from it (rule K8). */
     if (k->directory && k->row.has_object && k->row.inode != t->inode.id)
         task.flags |= WRITEBACK_REPLACES;

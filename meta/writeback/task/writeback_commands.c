@@ -220,7 +220,7 @@ static int save_open(struct run *u, const struct msg_writeback_control *msg)
 /* Records the start of a flush in a ledger (G3 of docs/internals/ledger.md). */
 static void begin_flush(const struct run *u, bool whole, struct meta_writeback_counters *counters)
 {
-    if (!counters->generation) /* --rw has no generations */
+    if (!counters->generation) /* an attachment with --rw has no ledger, so its generation number is 0 */
         return;
     counters->flush_ns = u->now_ns;
     counters->whole_ns = whole ? u->now_ns : counters->whole_ns;

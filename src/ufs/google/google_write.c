@@ -350,7 +350,8 @@ static int take_item(struct bucket_write *x, const json_t *item, const char *res
     } else {
         memcpy(part.etag, e.identity.etag, sizeof(part.etag));
     }
-    x->step |= part.number == 0; /* object 0 exists, so the upload is still open */
+    /* Number 0 is the empty object that marks the upload as open. x->step records that the listing has found it. */
+    x->step |= part.number == 0;
     return part.number && x->step ? w->each_part(x->job->op, &part) : 0;
 }
 
