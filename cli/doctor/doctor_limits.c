@@ -69,7 +69,8 @@ void doctor_check_limits(struct doctor *d)
     if (!config)
         return;
     doctor_host_dirs(d, config, check);
-    /* No daemon was inspected, so check cv's own limits, which a daemon that cv starts would inherit. */
+    /* No daemon was inspected, so check cv's own limits, which a daemon that cv starts would inherit. A daemon
+     * raises its limit of open files as cv has done. */
     if (!d->seen && is_local(d)) {
         struct rlimit files, locked;
         getrlimit(RLIMIT_NOFILE, &files);

@@ -27,7 +27,7 @@ struct attachment_params {
     char ca_file[4096];          /* the CA file that the profile names; "": none */
     char twice[64];              /* a name that was repeated with another value, which is ignored; "": none */
     char temporary_profile[128]; /* the AWS profile from which keys with a session token were taken; "": none */
-    char profile[4300];          /* names the AWS profile or Google file that gave parameters; `from` points here */
+    char profile[4300];          /* the AWS profile or credentials file that gave parameters; `from` points here */
 };
 
 void attachment_params_fini(struct attachment_params *p);

@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "io/loop.h"
 
-/* The connection to one master. */
+/* The connection to one master or worker. */
 struct query_client_line {
     struct list link;
     struct rpc_client *client;
@@ -20,7 +20,7 @@ struct query_client_line {
 
 struct query_client {
     struct loop *loop;
-    struct list lines; /* the connections, one for each master; used on the loop's thread */
+    struct list lines; /* the connections, one for each address; used on the loop's thread */
     struct rdma_budget *rdma;
     sem_t closed;
 };

@@ -173,7 +173,9 @@ int sync_flush(struct cli *cli, const char *argument, unsigned flags)
     rec_for_each (writeback_attachment, m, &v.attachments)
         if (m.pending && !m.paused)
             request_flush(&v, &m);
-    r = sync_view_renew(&v); /* fetch the leader's time again: the flush waits for the changes up to that time */
+    /* The flush waits for the changes up to the leader's time. Fetch that time again, so that it is no earlier than the
+     * state that the ledger has kept. */
+    r = sync_view_renew(&v);
     if (r < 0)
         return cli_fail(cli, r, NULL, "ask what is unsaved");
     struct flush f = {.view = &v, .before_ns = v.now_ns, .open_files = open_files, .first = true};

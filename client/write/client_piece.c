@@ -510,7 +510,7 @@ static void on_sent(struct client_transfer *transfer, int result)
     if (result == -CV_STORE_WORKS)
         client_writes_extend(p->in, clock_ns());
     struct client_touched *t = result == -CV_WRITES_LOST ? client_touched_find(p->in, s->replica) : NULL;
-    /* The worker has lost earlier writes. Resend the piece, with the length that is acknowledged by then. */
+    /* The worker may have lost earlier writes. Resend the piece, with the length that is acknowledged by then. */
     if (t) {
         t->last_boot = 0;
         result = -CV_BUSY;

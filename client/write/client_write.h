@@ -14,7 +14,8 @@ void client_writer_free(struct client_inode *in);
 void client_writer_open(struct client_inode *in, struct curvine_file *f, struct curvine_request *q,
                         const struct rec_layout *layout, bool overtaken);
 void client_writer_restore(struct client_inode *in, struct curvine_file *f, const struct resume_file *row);
-void client_writer_advance(struct client_inode *in); /* resumes waiters after a write or a commit has ended */
+/* Resumes waiters after a write, a move of inline content or a commit has ended. */
+void client_writer_advance(struct client_inode *in);
 void client_writer_reopened(struct client_inode *in);
 void client_writer_tick(struct client_inode *in, uint64_t now);
 void client_writer_push(struct client_inode *in); /* sends the buffered writes, or commits if there are none */

@@ -18,7 +18,7 @@ enum cvfs_access {
     CVFS_ACCESS_UNKNOWN, /* an earlier daemon may have set the read-only flag */
     CVFS_ACCESS_WRITABLE,
     CVFS_ACCESS_READ_ONLY,
-    CVFS_ACCESS_FIXED, /* we cannot change the mount's read-only flag, so it no longer follows the attachment */
+    CVFS_ACCESS_FIXED, /* we may not change the mount's read-only flag, so it does not follow the attachment */
 };
 
 /* Returns whether this NOTICE_ALL may mean that the mount's attachment has become read-only or writable. Any thread. */

@@ -126,7 +126,7 @@ void cvfs_dispatch(struct cvfs_request *r, size_t n)
     cvfs_interrupts_check(r);
     int error = parse(r, n);
     if (error < 0 && n < sizeof(*r->in))
-        cvfs_reply_none(r); /* without a whole header, there is no request number to respond to */
+        cvfs_reply_none(r); /* the kernel never sends a partial header, which names no request to respond to */
     else if (error < 0)
         cvfs_reply_error(r, error);
     else if (!hold_write_for_restart(r))

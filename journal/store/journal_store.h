@@ -48,7 +48,7 @@ struct journal_unit {
     uint64_t commit;
     uint64_t truncate_from; /* remove the entries from this index on; 0: remove none */
     const struct journal_install *install;
-    /* The entries to append, with consecutive indexes; the store sets their `chain`. */
+    /* The entries to append, with consecutive indexes from last + 1 on; the store sets their `chain`. */
     struct journal_entry *const *entries;
     uint32_t count;
 };

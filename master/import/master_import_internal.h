@@ -49,7 +49,7 @@ struct listing {
     uint64_t begun_ns;
     uint64_t moved_ns, slowest_ns; /* the listing's progress at the last tick, and its longest wait for progress */
     bool was_down;                 /* the store was down during the listing, so the duration is meaningless */
-    bool gave_up;           /* the listing may have stopped retrying, so waiting requests do not get its failure */
+    bool gave_up;           /* the listing may have stopped retrying; if it fails, its requests wait for the next */
     struct flat_page *flat; /* a page of a recursive listing to request first */
     bool given;             /* the listing began with a page that has all its keys: see import_listing_give() */
     bool awaits_tree;       /* the listing waits for the recursive listing of its tree: see import_tree_await() */
@@ -244,7 +244,7 @@ const struct flat_page *import_flat_page_of(const struct import_directory *d, ui
 /* Returns whether the directory is *plain*: its bucket is read-only, allows speculative listings, and does not show the
  * objects' metadata as attributes. */
 bool import_is_plain(const struct import_directory *d);
-/* Has the user declared that no object has the name of a directory?. */
+/* Has the user declared that no object has the name of a directory (UFS_UNIQUE_NAMES)? */
 bool import_has_unique_names(const struct import_directory *d);
 /* Returns the cached page of the directory's direct entries (its preview), or NULL if there is none with entries.
  * Unless import_is_plain(), the entries lack metadata, and only distinguish files from directories. */

@@ -75,7 +75,7 @@ bool has_response(const struct meta_request *q, uint64_t question, struct text n
  * renewed first.
  */
 int require_times(struct run *u, const struct meta_inode *i);
-/* Is i a directory whose listing is renewed before its times are shown?. */
+/* Is i a directory whose listing is renewed before its times are shown? */
 bool is_dated(const struct run *u, const struct meta_inode *i);
 /* Returns how long the name of `child` in dir stays within max_staleness; with child 0, all names of dir. It sets
  * q->expiring, as a lookup does. */

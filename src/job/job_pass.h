@@ -53,8 +53,8 @@ struct job_pass {
 
     /* Only the walker uses these (job_pin.c). */
     bool pin_space_is_estimate; /* pin_space is a lower bound, which counts all pins as the job's subtree's */
-    /* The estimated pin_space minus the bytes of the files listed so far; when it runs out, pin_space is computed
-     * exactly. */
+    /* The estimated pin_space minus the bytes of all copies of the files listed so far; when it runs out, pin_space is
+     * computed exactly. */
     uint64_t pin_space_unlisted;
 
     pthread_mutex_t layouts_mutex; /* guards the layouts, also while a page is fetched */

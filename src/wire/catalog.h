@@ -79,8 +79,8 @@ struct catalog_state {
     uint64_t attachment_state;
     uint64_t now_ns, until_ns; /* by the leader's clock: the time now, and until when the path is fresh */
     uint64_t directory;        /* the directory's inode; 0: an older leader */
-    /* How long before until_ns the client should renew the directory's catalog; not encoded. If 0, until_ns is earlier
-     * by that margin instead, so that a walk renews the names. */
+    /* Uses in the last renew_ms before until_ns count towards the next listing, so the client renews its lease then.
+     * Not encoded. If 0, until_ns is earlier by that margin instead, so that a walk renews the names. */
     uint32_t renew_ms;
 };
 

@@ -335,7 +335,7 @@ struct block_read {
     int fd; /* owned by the store: do not close */
     uint64_t fd_offset;
     uint32_t length;     /* at most the requested length: ends at the first unreadable chunk, or at the block's end */
-    uint32_t doubts;     /* the file's count of suspected truncations when the read began */
+    uint32_t doubts;     /* the file's count of suspected truncations when the read began, to detect a new one */
     struct block *block; /* owned by the store */
     struct block_file *file;
 };
@@ -545,7 +545,7 @@ struct block_write {
     int fd;
     uint64_t fd_offset;
     uint32_t offset, length;
-    uint32_t losses; /* the file's count of detected truncations when the write began */
+    uint32_t losses; /* the file's count of detected truncations when the write began, to notice a new one */
     struct block *block;
     struct block_file *file;
 };

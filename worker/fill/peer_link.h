@@ -10,7 +10,7 @@ struct peer_link;
 
 /* One request to another worker. Zero it before its first use. */
 struct peer_call {
-    /* Called with the response, or an error. */
+    /* Called with the response, or an error. The arguments are those of rpc_call.done. */
     void (*done)(struct peer_call *call, int result, const struct rpc_frame *f);
     /* Set it if the response carries data. It handles the response on the connection's loop. done() then gets its
      * result, and no frame. The request's message must stay valid until then. */

@@ -106,7 +106,7 @@ static void *drive(void *arg)
     curvine_close(cv);
     d->ended = true;
     if (r == 0)
-        worker_jobs_wake(d->all); /* this job has ended, so a waiting job may start */
+        worker_jobs_wake(d->all); /* this worker no longer drives the job, so a waiting job may start */
     return NULL;
 }
 

@@ -18,7 +18,7 @@ struct worker_held {
 enum worker_verdict {
     HELD_CONTENT, /* the held version has the bytes, even if later grants have not reached this worker */
     HELD_BASE,    /* the worker has no written data, and needs none: the block was granted but never written */
-    HELD_NEWER,   /* the worker has a newer version or epoch, so the request is outdated */
+    HELD_NEWER,   /* the request is outdated: the worker has a newer version or epoch, or this version as clean data */
     HELD_LESS,    /* the worker lacks written bytes that the request needs */
 };
 

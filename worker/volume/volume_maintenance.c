@@ -27,7 +27,7 @@ struct volume_maintenance {
     struct volume *volume;
     struct block_cursor cursor; /* how far this pass has got */
     struct block_unevictable unevictable;
-    /* attachments' shares (struct share): from the running pass, and the last complete one. */
+    /* The attachments' shares (struct share) from the running pass, and from the last complete one. */
     struct buf counting, counted;
     uint64_t changes, taken_bytes; /* the store's changes and the volume's taken_bytes when the last pass began */
     struct thread thread, flow;

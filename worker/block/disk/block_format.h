@@ -216,7 +216,7 @@ struct block_row_segment {
     uint16_t zero;
     uint32_t directory_id;
     uint64_t bytes;    /* the accounted space: the full size at first, the real length once closed */
-    uint64_t exported; /* hash of the boot id in which a client got a descriptor of the segment */
+    uint64_t exported; /* the boot in which a client got a descriptor, encoded as in struct block_row_file */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_segment) == 28, "disk format");

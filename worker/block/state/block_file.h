@@ -19,7 +19,7 @@ struct block_file {
     uint64_t named;              /* store.names when the file's newest directory entry was created */
     uint64_t key;                /* inode, or id of a segment or bundle */
     uint64_t id;
-    uint64_t exported;  /* hash of the boot id in which a client got a descriptor of the file */
+    uint64_t exported;  /* the boot in which a client got a descriptor, encoded as in struct block_row_file */
     uint64_t condemned; /* bytes of dropped chunks, which leave `used` only when the file is unlinked */
     /* The evictable bytes of the file's blocks in memory: those read repeatedly, and the others (block_evict.h). */
     uint64_t warm_bytes, cold_bytes;
