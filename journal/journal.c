@@ -77,8 +77,8 @@ static void leave_cluster(void *arg, uint32_t later, const char *who)
     journal_link_refuse(j->link, -CV_WRONG_INCARNATION, reason);
 }
 
-/* Lock the directory without a store. A quarantined process still locks the directory, so it can be found and stopped,
- * and no second one starts. */
+/* Lock the directory although the log is not open. A journal that refuses to vote still holds the lock, so it can be
+ * found and stopped, and no second one starts. */
 static int keep_lock(struct journal *j)
 {
     int r = dir_lock(j->config.options->dir, &j->lock_fd, NULL);

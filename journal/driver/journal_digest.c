@@ -11,7 +11,7 @@
 
 enum { READ_BYTES = 1 << 20 };
 
-/* Returns whether r means that the request cannot be served, as opposed to damage. */
+/* Returns whether the error r only makes the digest request fail. Any other error means that the log is damaged. */
 static bool is_error(int r)
 {
     return r == -ENOENT || r == -ENOMEM;

@@ -16,8 +16,8 @@
 enum { DIGEST_ENTRIES_MAX = 1024 };
 
 struct journal_digest {
-    /* The requested range. At most DIGEST_ENTRIES_MAX entries are covered, and only those committed here. from 0:
-     * report only the log's indexes. */
+    /* The range of log entries to hash. The digest covers at most DIGEST_ENTRIES_MAX entries, and only those committed
+     * here. If `from` is 0, only the log's indexes are reported. */
     uint64_t from, to;
     uint64_t first, last, commit; /* the log's first entry, its last entry on disk, and the last known as committed */
     uint64_t covered;             /* the last entry that the digest covers; `from` - 1 if it covers none */

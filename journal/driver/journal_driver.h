@@ -110,8 +110,8 @@ int journal_driver_term(const struct journal_driver *d, uint64_t index, uint64_t
 int journal_driver_propose(struct journal_driver *d, uint64_t term, struct journal_record *const *records,
                            uint32_t count, uint64_t *ret_first);
 
-/* Set whether this node should lead only if no other is fitter (RAFT_IN_APP). The next journal_driver_applied() passes
- * it on. */
+/* Set whether this node should lead only if no fitter node can. `reluctant` is less fit than `slow` (RAFT_IN_APP). The
+ * next journal_driver_applied() passes both flags to the Raft core. */
 void journal_driver_reluctant(struct journal_driver *d, bool reluctant, bool slow);
 
 /* Pass the master's applied and flushed indexes to the core. Errors: -CV_LOG_DAMAGED applied is not in our log, or

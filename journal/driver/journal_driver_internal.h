@@ -12,7 +12,7 @@
 #include "base/pool.h"
 #include "journal/driver/journal_driver.h"
 
-/* A message that waits until the write which it promises is durable. */
+/* A message to a peer that is held back until the log write that it depends on is durable. */
 struct held_send {
     struct list link;
     struct raft_send send;

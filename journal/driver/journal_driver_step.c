@@ -69,8 +69,8 @@ static struct journal_record *copy_entry(struct journal_driver *d, const struct 
     return record;
 }
 
-/* Queue the core's write for the log writer (step 2 in the head of raft.h). records: a proposal's, already in the ring;
- * NULL: the entries are copied. */
+/* Queue the Raft core's write for the log writer's thread. `records` are the entries of a proposal, which are in the
+ * entry cache already. If it is NULL, the write's entries are copied there. */
 static void queue_write(struct journal_driver *d, const struct raft_write *in, struct journal_record *const *records)
 {
     struct journal_write *w = driver_new_write(d);
@@ -88,7 +88,8 @@ static void queue_write(struct journal_driver *d, const struct raft_write *in, s
         w->unit.install = w->install = take(d->installing);
         d->view.first = in->install.index + 1;
         if (in->truncate_from)
-            /* If the snapshot truncates the log, also drop the cached entries below it: they were never committed. */
+            /* If the snapshot replaces a conflicting log, drop all cached entries, also those before the snapshot's
+             * index. They may never have been committed. */
             journal_ring_truncate(d->ring, 0);
     }
     if (in->truncate_from) {

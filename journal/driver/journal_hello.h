@@ -32,8 +32,8 @@ enum peer_channel {
 /* Bits of `features`, which older journals leave 0. */
 enum peer_feature {
     /* The sender is a member in its log's configuration. So its incarnation really exists, and is not just a number
-     * that was given to an empty log (cv-journal join --incarnation). Only then does a node of an earlier incarnation
-     * give way. */
+     * that was given to an empty log (cv-journal join --incarnation). Only such a sender makes a node of an earlier
+     * incarnation stop voting. */
     PEER_IS_MEMBER = 1,
 };
 

@@ -159,7 +159,7 @@ int journal_ring_alloc_always(struct journal_ring *r, uint32_t size, struct jour
 void journal_ring_add(struct journal_ring *r, struct journal_record *record, uint64_t index, uint64_t term)
 {
     assert(record->pins && record->entry.index == 0);
-    /* Restart the table at the first entry, or after an installed snapshot. */
+    /* Start the table of cached entries anew at this index, if it is empty or the log has jumped to a snapshot. */
     if (r->first > r->last || index != r->last + 1) {
         forget_up_to(r, r->last);
         r->first = index;

@@ -65,7 +65,7 @@ static void conn_closed(struct rpc_conn *c, int reason, void *user)
 
 /* ---- attach ---- */
 
-/* Returns whether the master's directory has an installed state after which the log continues. */
+/* Returns whether the master's directory still has the installed snapshot, and our log continues from it. */
 static bool installed_is_there(struct journal_link *l, const struct msg_link_attach *m)
 {
     const char *name;
@@ -98,7 +98,7 @@ static int check_attach(struct journal_link *l, const struct msg_link_attach *m,
                          m->applied, v->first);
         return -CV_LOG_DAMAGED;
     }
-    /* Reset the fitness to lead; a master that should not lead will report that again. */
+    /* Clear the flags that say this node should rather not lead. A master with a problem will report it again. */
     journal_driver_reluctant(l->driver, false, false);
     int r = journal_driver_applied(l->driver, m->applied, min(m->flushed, m->applied), m->can_lead);
     if (r == -CV_LOG_DAMAGED)

@@ -21,8 +21,8 @@
 #include "base/log.h"
 #include "journal/link/journal_link_internal.h"
 
-/* Returns the latest end that a lease may have now. A master that has been silent for half of silent_ms gets no
- * extension of its lease. So that lease is over when leadership has to move. */
+/* Returns the latest time until which the master's leader lease may last. A master that has been silent for half of
+ * silent_ms gets no extension. So its lease has expired by the time that we hand the leadership over. */
 static uint64_t longest_lease(const struct journal_link *l)
 {
     const struct link_session *s = &l->session;
@@ -159,8 +159,8 @@ static bool is_behind(const struct journal_link *l)
     return v->role != RAFT_LEADER && v->members > 1 && v->commit > l->session.applied + LINK_BEHIND_ENTRIES;
 }
 
-/* Returns whether a slow disk is a reason to hand over. A leader does so only if another master is better off, because
- * a lease that has ended does not return in this term. */
+/* Returns whether this node should leave leading to another because the master's disk is slow or hung. A leader does so
+ * only if it has a fitter successor, because it cannot regain its leader lease in this term. */
 static bool minds_slow_disk(const struct journal_link *l)
 {
     const bool hung = l->session.unfit == LINK_UNFIT_HUNG;
@@ -194,7 +194,8 @@ int link_notify_app(struct journal_link *l)
     bool fit = should_lead(l);
     if (fit || link_lease_end(l))
         s->core_can_lead = fit;
-    /* A node with a disk problem can still lead, but should not. It is reluctant if it gives errors, else slow. */
+    /* A node with a disk problem can still lead, but should not. Report it to the Raft core as `reluctant` if its disk
+     * is nearly full or its database is damaged, and otherwise as `slow`. */
     bool reluctant = !s->core_can_lead && is_able(l);
     journal_driver_reluctant(l->driver, reluctant && gives_errors(l), reluctant && !gives_errors(l));
     return journal_driver_applied(l->driver, s->applied, s->flushed, s->core_can_lead || reluctant);

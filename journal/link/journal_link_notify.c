@@ -50,8 +50,8 @@ void link_send_truncated(struct journal_link *l, uint64_t from)
         link_send(l, MSG_link_truncate, &m);
 }
 
-/* If the master has proposed the next entries itself, advance `sent` over them, up to limit. They need no payload.
- * Returns whether there were any. */
+/* If the attached master has proposed the next log entries itself, it already has their payloads. So only count
+ * them as sent, up to index `limit`. Returns whether there were any. */
 static bool send_proposed_entries(struct journal_link *l, uint64_t limit)
 {
     struct link_session *s = &l->session;

@@ -195,9 +195,9 @@ void link_propose_hook(struct loop_hook *hook)
     link_propose_pending(container_of(hook, struct journal_link, propose));
 }
 
-/* Returns the disk flags for the master. With other voters, new data is not refused at once, because a voter with free
- * space may take over unnoticed (should_lead() in journal_link_lease.c). A node that still leads after a delay is the
- * only one that can. */
+/* Returns the flags that tell the master about low disk space. With other voters, a leader refuses new data only if it
+ * still leads after LINK_HAND_OVER_MS. Until then a voter with free space may take over, and clients see no error
+ * (should_lead() in journal_link_lease.c). */
 static uint8_t disk_flags(struct journal_link *l)
 {
     const struct journal_view *v = journal_driver_view(l->driver);

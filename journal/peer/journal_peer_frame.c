@@ -74,7 +74,7 @@ int peer_decode(const struct journal_self *self, uint64_t from, const struct rpc
     if (r < 0)
         return r;
     const uint8_t *head = (const uint8_t *)m.head.p;
-    /* The head must end the body, since the payloads follow it directly. */
+    /* The encoded Raft message (`head`) must end the frame's body, since the entries' payloads follow it directly. */
     if (m.head.n == 0 || head + m.head.n != f->body + f->header.body_len)
         return -CV_BAD_MESSAGE;
     if (crc32c(0, f->data, f->header.data_len) != f->header.aux)

@@ -52,9 +52,9 @@ static void note_refused(struct journal_peers *p, uint64_t node, const char *fro
     counter_add(&journal_driver_metrics(p->driver)->peer_refused, 1);
 }
 
-/* Refuse a connecting node that is known not to be a member. Only a leader knows that, or a node that saw it removed by
- * a committed configuration. A follower may lack the very entries that added the node (Raft dissertation, 4.1), and
- * must take them from whichever node leads. */
+/* Refuse a connecting node that is known not to be a member. We know that only if we lead, or saw it removed by a
+ * committed configuration. A follower must accept unknown nodes: one may be the new leader, added by entries that the
+ * follower still lacks (Raft dissertation, 4.1). */
 static int check_member(struct journal_peers *p, uint64_t id, struct msg_peer_hello_response *response)
 {
     const struct raft_conf *conf = journal_driver_conf(p->driver);

@@ -105,7 +105,8 @@ void snapshots_sweep(struct journal_snapshots *s)
     const char *directory, *state, *installed;
     if (s->stopping || io_op_busy(&s->sweep) || journal_link_directory(s->link, &directory, &state) < 0)
         return;
-    /* Delete nothing while a new state is moved into place. Keep an installed state that the master has yet to take. */
+    /* Delete no directory while a fetched snapshot is verified or moved into place. Keep an installed snapshot that the
+     * master has yet to switch to. */
     (void)journal_driver_installed(s->driver, &installed);
     if (s->fetch.state == FETCH_VERIFY || s->fetch.state == FETCH_SWITCH)
         return;

@@ -58,7 +58,8 @@ struct source {
     enum source_state state;
     uint64_t context; /* in SOURCE_REQUESTED: the id of our request to the master */
     uint64_t requested_ns;
-    /* In SOURCE_COMPLETE: the index of a checkpoint that an earlier process left; 0: a new one. */
+    /* In state SOURCE_COMPLETE: the log index of the checkpoint, if we reuse one that an earlier process left on disk.
+     * 0 for a new checkpoint. */
     uint64_t adopt_index;
     struct io_op op;
     char *path; /* the checkpoint's directory */

@@ -171,8 +171,8 @@ void source_on_ready(struct journal_snapshots *s, const struct msg_link_snapshot
     start_complete(s, path);
 }
 
-/* Returns the index of the newest committed configuration. A checkpoint records its configuration, and the core knows
- * only the last two. So an older state may be of no use. */
+/* Returns the log index of the newest committed configuration. A checkpoint from before that index may be unusable: it
+ * must record the configuration of its time, and the Raft core knows only the last two. */
 static uint64_t committed_conf_index(const struct journal_snapshots *s)
 {
     const struct raft *raft = journal_driver_raft(s->driver);

@@ -155,8 +155,8 @@ static int truncate_log(struct journal_store *s, uint64_t from)
             return r;
     }
     delete_entries(s, from, t->last + 1);
-    /* Delete the rows of the truncated terms. If no entry is left, delete all, even one that begins before an installed
-     * snapshot. */
+    /* Delete the rows that record where the truncated terms begin. If no entry is left, delete all such rows, even that
+     * of a term which began before an installed snapshot. */
     while (t->run_count > 0 && (t->runs[t->run_count - 1].first >= from || from == t->first))
         delete_run(s, t->runs[--t->run_count].first);
     while (t->conf_count > 0 && t->confs[t->conf_count - 1] >= from)
@@ -172,7 +172,8 @@ static void put_first(struct journal_store *s)
     put_row(s, JOURNAL_KEY_FIRST, &row, sizeof(row));
 }
 
-/* After a compaction, drop the rows of the terms that end before `first`, and all older configurations but two. */
+/* After a compaction, delete the rows of the terms and configurations that lie before the log's first entry. The newest
+ * two configurations stay in any case. */
 static void trim_tables(struct journal_store *s)
 {
     struct journal_state *t = &s->state;
@@ -363,8 +364,9 @@ int journal_store_compact(struct journal_store *s, uint64_t first)
         return -EINVAL;
     if (first <= t->first)
         return 0;
-    /* A table file that has both this deletion and the newest entries overlaps all other files, and RocksDB would rewrite the whole
-     * log for it. So the deletion gets a file of its own, by a flush before it and one after it. */
+    /* Compaction writes a range deletion. A table file with both that deletion and the newest entries would overlap all
+     * other files, and RocksDB would rewrite the whole log. So we flush before and after the deletion, which gives it a
+     * file of its own. */
     const bool own_file = journal_db_flush_pays(&s->db, s->dir_fd);
     struct journal_entry_head head;
     int r = read_head(s, first - 1, &head);
@@ -372,15 +374,16 @@ int journal_store_compact(struct journal_store *s, uint64_t first)
         r = write_result(s, journal_db_flush_log(&s->db));
     if (r < 0)
         return r;
-    /* Delete from index 0, not from the old `first`. Deleting files may remove an older range deletion, while a file
-     * that it covered stays because it reaches beyond `first`. */
+    /* Delete from index 0, not from the log's previous first index. Deleting table files may remove an earlier range
+     * deletion, while a file with entries that it covered stays, because that file also has live entries. */
     delete_entries(s, 0, first);
     t->first = first;
     t->base_term = head.term;
     t->base_chain = head.chain;
     put_first(s);
     trim_tables(s);
-    /* Sync the new `first` before deleting files, because a crash does not bring them back. */
+    /* Sync the log's new first index before deleting table files. Otherwise a crash could leave the old index without
+     * its entries. */
     r = journal_store_sync(s, clock_ns());
     if (r == 0 && own_file)
         r = write_result(s, journal_db_flush_log(&s->db));

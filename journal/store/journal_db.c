@@ -186,7 +186,8 @@ int journal_db_open(const char *dir, enum journal_db_mode mode, uint64_t memtabl
     for (int i = 0; i < JOURNAL_FAMILIES; i++)
         d.options[i] = new_options((enum journal_family)i, mode, memtable_bytes, d.cache);
     d.sync = rocksdb_writeoptions_create();
-/* A build that must fail the power cut tests; for the tests of snapshots, the log stays synced. */
+/* This test build does not sync the log, to prove that the power cut tests notice lost writes. The tests of snapshots
+ * turn the sync back on with CV_TEST_SYNC_LOG. */
 #ifdef CV_TEST_NO_FSYNC
     rocksdb_writeoptions_set_sync(d.sync, getenv("CV_TEST_SYNC_LOG") != NULL);
 #else
@@ -259,8 +260,8 @@ uint64_t journal_db_log_bytes(const struct journal_db *d)
     return files + memory;
 }
 
-/* Returns whether a flush could stall. Where a write would only be slowed down, a flush waits until the compaction has
- * ended. */
+/* Returns whether a flush could stall because RocksDB has many files in level 0. At a number of files that only slows
+ * writes down, RocksDB makes a flush wait until the compaction has ended. */
 static bool flush_may_stall(const struct journal_db *d)
 {
     char *files = rocksdb_property_value_cf(d->db, d->family[JOURNAL_LOG], "rocksdb.num-files-at-level0");

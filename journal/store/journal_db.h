@@ -28,9 +28,9 @@ struct journal_db {
     rocksdb_writeoptions_t *sync; /* the options of every write, which sync it */
     rocksdb_readoptions_t *read;  /* checksums verified, blocks cached */
     rocksdb_readoptions_t *scan;  /* for long iterations: leaves the cache alone */
-    /* Like `scan`, for rows that no range deletion covers: it ignores range deletions. In RocksDB 7.7 to 8.5.0
-     * (facebook/rocksdb#11782), other iterators take a file whose first block cannot be read for the end, without an
-     * error. So the end that they find counts only after a point read agrees. */
+    /* Read options like `scan`, but they ignore range deletions, so use them only for rows that none covers. In RocksDB
+     * 7.7 to 8.5.0 (facebook/rocksdb#11782), other iterators end without an error at a file whose first block cannot be
+     * read. So when such an iterator ends, confirm that by reading the next key directly. */
     rocksdb_readoptions_t *scan_live;
     rocksdb_cache_t *cache;
 };

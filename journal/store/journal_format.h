@@ -93,8 +93,8 @@ struct journal_snap_row {
 } __attribute__((packed));
 static_assert(sizeof(struct journal_snap_row) == 48, "disk format");
 
-/* Written by force-new-cluster. The log up to `index` is the beginning of this incarnation. So this node's master may
- * continue with a state of an earlier incarnation, unless that is beyond `index`. */
+/* The row that force-new-cluster writes. The new incarnation of the cluster inherits the log up to `index`. So this
+ * node's master may keep a state from an earlier incarnation, unless it has applied entries beyond `index`. */
 struct journal_forced_row {
     uint32_t incarnation;
     uint32_t zero;
@@ -139,7 +139,8 @@ void journal_row_set_crc(const void *key, size_t key_size, void *row, size_t row
 /* Copy a row as read into *ret. Errors: -CV_BAD_FORMAT wrong size; -CV_BAD_CHECKSUM. */
 int journal_row_open(const void *key, size_t key_size, const void *value, size_t n, void *ret, size_t row_size);
 
-/* Compute chain(i) from chain(i-1), as the head of this file defines it. */
+/* Compute an entry's hash chain: the XXH64 of the previous entry's chain (`before`) and of this entry's term, type and
+ * payload. The head of this file has the formula. */
 uint64_t journal_chain(uint64_t before, uint64_t term, uint8_t type, const void *data, size_t size);
 
 /* Set version, flags and head_crc; all else must be set. */

@@ -50,7 +50,8 @@ void journal_state_fini(struct journal_state *s)
     *s = (struct journal_state){.node = 0};
 }
 
-/* Read one row of `default` into row. Errors: -ENOENT; damaged: reported in why. */
+/* Read one row of the column family `default` into `row`. A damaged row is explained in `why`.
+ * Errors: -ENOENT there is no such row. */
 static int load_row(const struct journal_db *d, const char *key, void *row, size_t size, struct buf *why)
 {
     rocksdb_pinnableslice_t *slice cleanup(rocksdb_pinnableslice_destroy_p) = NULL;
@@ -173,7 +174,8 @@ static int check_end(const struct journal_db *d, struct buf *why, uint64_t last)
     return r == 0 ? -CV_LOG_DAMAGED : r;
 }
 
-/* Find the last entry. first, the base and the tables must be loaded already. */
+/* Find the log's last entry. `s` must already have the first index, the term and hash chain of the entry before it, and
+ * the tables of terms and configurations. */
 static int load_last(const struct journal_db *d, struct buf *why, struct journal_state *s)
 {
     s->last = s->first - 1;

@@ -63,7 +63,8 @@ struct journal_format {
      * the node waits to be added. */
     const uint8_t *conf;
     uint32_t conf_size;
-    /* For a restore: the index of the master's state, after which `conf` takes effect. 0: from the first entry. */
+    /* For a restore from a backup: the log index of the master's restored state. The log begins after it, with the
+     * members in `conf`. 0: the log begins at entry 1. */
     uint64_t behind;
 };
 

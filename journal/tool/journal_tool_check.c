@@ -57,7 +57,7 @@ static void print_json(const struct tool *t, const struct journal_state *s, cons
     printf("\"first\":%" PRIu64 ",\"last\":%" PRIu64 ",\"last_term\":%" PRIu64 ",\"chain\":\"%016" PRIx64
            "\",\"commit\":%" PRIu64 ",\"mark\":%" PRIu64 ",",
            s->first, s->last, s->last_term, s->last_chain, s->commit, m->index);
-    /* raw: JSON */
+    /* raw: this is JSON, whose strings are escaped already */
     printf("\"checked\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"operations\":%" PRIu64 ",\"problems\":[%.*s]}\n",
            c->entries, c->bytes, c->operations, (int)p->json.n, (const char *)p->json.p);
 }

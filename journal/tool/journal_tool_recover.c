@@ -74,7 +74,7 @@ static void print_copy_json(const char *dir, const struct journal_copy *c, bool 
     char node[17];
     struct buf name cleanup(buf_fini) = {0};
     (void)json_write_text(&name, dir);
-    /* raw: JSON */
+    /* raw: this is JSON, whose strings are escaped already */
     printf("%s{\"dir\":%.*s,\"node\":\"%s\",\"incarnation\":%u,\"last_term\":%" PRIu64 ",\"first\":%" PRIu64
            ",\"last\":%" PRIu64 ",\"commit\":%" PRIu64 ",\"best\":%s,\"same_to\":",
            first ? "" : ",", (int)name.n, (const char *)name.p, journal_node_text(s->node, node), s->incarnation,
@@ -200,7 +200,8 @@ static void say_force(const struct tool *t, const struct journal_store *s)
             journal_next_incarnation(s));
 }
 
-/* Check that this log may be forced. Returns TOOL_OK, or prints the reason and returns the exit status. */
+/* Check that force-new-cluster may continue with this log. Returns TOOL_OK, or prints the reason and returns the exit
+ * status. */
 static int refuse_force(const struct tool *t, const struct journal_store *s, struct raft_conf *ret)
 {
     const struct journal_state *st = journal_store_state(s);
