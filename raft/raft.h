@@ -149,7 +149,8 @@ enum raft_heartbeat_flag {
     RAFT_HEARTBEAT_CAN_LEAD = 1,  /* the node's master is attached, has applied nearly all entries, and can lead */
     RAFT_HEARTBEAT_LOG_FULL = 2,  /* this node's log reached its byte cap: see RAFT_IN_APP */
     RAFT_HEARTBEAT_RELUCTANT = 4, /* the node should lead only if no other can: a disk is nearly full, or stalls */
-    /* A disk was slow lately: a worse successor than others, but better than RAFT_HEARTBEAT_RELUCTANT. */
+    /* A disk of the node was slow lately. As the next leader it ranks below healthy nodes, but above those with
+     * RAFT_HEARTBEAT_RELUCTANT. */
     RAFT_HEARTBEAT_SLOW = 8,
 };
 
@@ -214,7 +215,8 @@ struct raft_options {
      * blocks compaction. */
     uint32_t silent_ms;
     uint32_t handover_alarm_ms; /* default 5000. A leader warns if it should hand over and cannot for this long */
-    /* Default 2000, or 4 election_ms. A leader whose disk is so far behind the majority hands over. */
+    /* Default 2000, or 4 election_ms. A leader hands the leadership over if its disk lags this long behind the
+     * majority. */
     uint32_t stall_ms;
     bool pessimistic_hints; /* for tests: ignore a rejection's hints, and step back one entry at a time */
     bool no_lease;          /* never grant a leader lease, so that every read needs a read index */
@@ -367,9 +369,10 @@ struct raft_input {
             uint64_t peer;
         } snapshot_failed;
 
-        /* Campaign as if the election timeout had passed, once our promise to the last leader has expired. force, for
-         * tests: campaign at once, without a pre-vote, and override every voter's promise, which breaks leases. Errors:
-         * -EINVAL not a voter, or leader already. */
+        /* Campaign as if the election timeout had passed, once our promise to the last leader, to vote for nobody else,
+         * has expired. force, for tests: campaign at once, without a pre-vote, and override every voter's promise,
+         * which breaks leases.
+         * Errors: -EINVAL not a voter, or leader already. */
         struct {
             bool force;
         } campaign;

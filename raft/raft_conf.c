@@ -174,7 +174,8 @@ int raft_on_conf(struct raft *r, enum raft_conf_op op, const struct raft_member 
     /* Only one change of membership may be uncommitted at a time. */
     if (r->confs[r->conf_count - 1].index > r->commit)
         return -EBUSY;
-    /* Refuse until this term has committed an entry, so that no earlier leader's change can come back. */
+    /* Refuse to change the membership until this term has committed an entry. Before that, an earlier leader's
+     * uncommitted change could still take effect and conflict with ours. */
     if (r->commit < r->start_index)
         return -EBUSY;
     struct raft_conf conf;

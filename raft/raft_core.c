@@ -128,8 +128,8 @@ int raft_new(const struct raft_options *options, const struct raft_restart *rest
     /* Start the numbers of reads at a random value, because responses from before a restart may still be in flight. */
     r->read_head = prng_next(&r->prng) >> 2;
     r->role = RAFT_FOLLOWER;
-    /* Grant no vote for one election timeout, because we may have promised that to a leader before the restart (4.2.3,
-     * 6.4.1). */
+    /* Grant no vote for one election timeout. Before the restart we may have acknowledged a leader's heartbeat, and its
+     * lease relies on our not voting for that long (4.2.3, 6.4.1). */
     r->sticky_ms = r->term ? r->now_ms + r->options.election_ms : 0;
     raft_reset_timeout(r);
     *ret = take(r);
@@ -287,8 +287,9 @@ static void note_leader(struct raft *r, uint64_t leader)
     r->sticky_ms = r->now_ms + r->options.election_ms;
 }
 
-/* A message of an older term is ignored, but its sender must learn our term. A leader then steps down, a node that
- * requests votes catches up, and a node stuck at a higher term comes back (3.3). */
+/* A message of an older term is ignored, but its sender must learn our term. A stale leader then steps down, and a
+ * candidate adopts our term. If we are the one that is stuck at a higher term, the cluster adopts that term, so we can
+ * rejoin (3.3). */
 static void on_older_term(struct raft *r, const struct raft_message *m)
 {
     struct raft_message *reply;
@@ -325,7 +326,8 @@ static int on_message(struct raft *r, const struct raft_message *m)
         return -CV_BAD_MESSAGE;
     if (raft_log_writes_left(&r->log) < 1)
         return -CV_BUSY;
-    /* A pre-vote never raises our term. While our promise to a leader lasts, we ignore vote requests (4.2.3, 9.6). */
+    /* A pre-vote never raises our term. For one election timeout after we have heard from a leader, we ignore vote
+     * requests (4.2.3, 9.6). */
     if (m->type == RAFT_MSG_PREVOTE && m->term >= r->term) {
         raft_on_prevote(r, m);
         return 0;

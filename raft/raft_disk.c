@@ -12,7 +12,7 @@ enum {
     WORST_MS = 15000,
 };
 
-/* Record the wait if it was slow. Returns whether it was. */
+/* Record how long a write has waited for the disk, if that was at least half of stall_ms. Returns whether it was. */
 static bool note_wait(const struct raft *r, struct raft_waits *w, uint64_t waited_ms)
 {
     const bool slow = waited_ms >= r->options.stall_ms / 2;

@@ -22,7 +22,8 @@ void raft_reset_timeout(struct raft *r)
 
 bool raft_is_sticky(const struct raft *r)
 {
-    /* A leader needs no time limit here: one that lost its majority has already stepped down (raft_leader_tick()). */
+    /* A leader refuses votes without a time limit, because it steps down when it loses its majority
+     * (raft_leader_tick()). */
     return r->role == RAFT_LEADER || r->now_ms < r->sticky_ms;
 }
 

@@ -46,7 +46,8 @@ uint64_t raft_round_confirmed(const struct raft *r)
         if (!raft_votes(&conf->members[i]))
             continue;
         const struct raft_peer *p = peer_of(r, conf->members[i].id);
-        /* A voter without a peer is this node, which has its own latest round. */
+        /* The voter that has no struct raft_peer is this node, which counts as having acknowledged its latest round of
+         * heartbeats. */
         uint64_t round = p ? p->acked_round : r->round;
         uint32_t at = n++;
         for (; at > 0 && rounds[at - 1] < round; at--)
@@ -58,8 +59,9 @@ uint64_t raft_round_confirmed(const struct raft *r)
 
 uint64_t raft_lease_until(const struct raft *r)
 {
-    /* Grant no lease unless we are a voter: the configuration that removes us may already elect without us. Grant none
-     * after a transfer began: a delayed TIMEOUT_NOW lets voters elect another leader at any time in this term. */
+    /* Grant no leader lease unless we are a voter: if we are being removed, the others may already elect a leader
+     * without us. Grant none once we have begun to hand the leadership over: a delayed TIMEOUT_NOW message lets voters
+     * elect another leader at any time in this term. */
     if (r->role != RAFT_LEADER || r->options.no_lease || !raft_is_voter(r) || r->lease_lost)
         return 0;
     uint64_t round = raft_round_confirmed(r);
@@ -104,8 +106,8 @@ void raft_leader_tick(struct raft *r)
             p->caught_up = false;
         else if (r->now_ms - p->target_ms >= r->options.election_ms && p->match == r->log.last)
             p->caught_up = true;
-        /* Set a new target index here, because no acknowledgement comes if there is nothing to fetch. Otherwise a peer
-         * that stalls now would still count as caught up. */
+        /* Give a peer that has caught up a new log index to reach. Acknowledgements usually do that, but an idle peer
+         * sends none. Without a new target, a peer that stalls now would still count as caught up. */
         if (p->caught_up && p->match >= p->target) {
             p->target = r->log.last;
             p->target_ms = r->now_ms;
@@ -122,7 +124,8 @@ void raft_leader_tick(struct raft *r)
 void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
 {
     r->floor = max(r->floor, m->heartbeat.floor);
-    /* The leader's commit index never exceeds what we have acknowledged in this term. */
+    /* A leader sends us no commit index beyond what we have acknowledged in this term. So one beyond our log means that
+     * we have lost entries. */
     if (m->heartbeat.commit > r->log.last) {
         raft_alarm_raise(r, RAFT_ALARM_COMMIT_MISSING);
         return;

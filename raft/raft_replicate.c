@@ -182,13 +182,13 @@ void raft_peer_acked(struct raft *r, struct raft_peer *p, uint64_t index)
 static void on_rejected(struct raft *r, struct raft_peer *p, const struct raft_message *m)
 {
     const __typeof__(m->append_reply) *a = &m->append_reply;
-    /* Ignore a late rejection: of a message before the last accepted one, or before the one that now tests the peer's
-     * log. */
+    /* Ignore an outdated rejection. It refers to an APPEND older than the last one that the peer accepted, or older
+     * than the one with which we now search for the point where our logs agree. */
     if (a->index <= p->match || a->index >= p->next || p->state == RAFT_SNAPSHOT ||
         (p->state == RAFT_PROBE && a->index != p->next - 1))
         return;
-    /* Shrink the window after a gap, because the peer rejects every message after it. With a full window, each
-     * rejection could make us resend the window, without end. */
+    /* Allow fewer entries in flight after a lost message, because the peer rejects every message that follows it.
+     * Otherwise each rejection could make us resend all entries in flight, without end. */
     if (p->state == RAFT_REPLICATE)
         raft_peer_slow(p);
     uint64_t next = a->index;
@@ -202,8 +202,8 @@ static void on_rejected(struct raft *r, struct raft_peer *p, const struct raft_m
             next = a->last_index + 1;
         }
     }
-    /* Try our log's first entry before going below it. The peer's hint may be too low, and no node may be left that
-     * could send a snapshot. */
+    /* Try sending from our log's first entry before concluding that the peer needs a snapshot. The index that the peer
+     * has suggested may be too low, and no node may be left that could send a snapshot. */
     if (a->index >= r->log.first)
         next = max(next, r->log.first);
     next = min(next, a->index);

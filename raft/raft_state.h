@@ -109,7 +109,7 @@ struct raft_disk {
     uint64_t behind_index, behind_ms;
 };
 
-/* What a message waits for (raft_send.after_seq). */
+/* Which of our log writes must be durable before a message is sent (raft_send.after_seq). */
 enum raft_wait_for {
     RAFT_WAIT_FOR_NONE, /* the message promises nothing about our disk: a leader's entries, heartbeats and requests */
     RAFT_WAIT_FOR_TERM, /* wait for the write of the term, so that no message carries a term that a crash can undo */
