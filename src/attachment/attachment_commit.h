@@ -6,5 +6,5 @@
 /* The parameter that pins an attachment of hf:// to one commit. It cannot be changed. */
 #define ATTACHMENT_COMMIT "commit"
 
-/* The ETag that a store returns for a final directory. */
+/* The ETag that a store returns for a directory that can never change, because it belongs to a commit. */
 #define FINAL_ETAG "/final/"

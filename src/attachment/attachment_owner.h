@@ -15,8 +15,8 @@ struct attachment_owner {
     uint32_t file_mode, dir_mode; /* used where the store has no mode; 0: not given */
 };
 
-/* Applies a parameter. Returns 1 if it is one of these parameters, or else 0. Errors: -EINVAL uid or gid is not a
- * number, or another value is not octal up to 777. */
+/* Applies a parameter. Returns 1 if it is one that sets the owner or the mode of files, or else 0.
+ * Errors: -EINVAL uid or gid is not a number, or another value is not octal up to 777. */
 int attachment_owner_set(struct attachment_owner *o, struct text name, struct text value);
 
 /* Returns the permission bits of a file or directory. `mode` is its mode in the store, or 0 if it has none. */

@@ -16,7 +16,8 @@
 #include "base/cleanup.h"
 
 #define EARLY_PART_BYTES (UINT64_C(16) << 20) /* the default of part_size */
-/* The first attempt is short, since it may show that the store's ETags cannot verify the uploaded parts. */
+/* A large file is uploaded in several attempts while it is still written. The first attempt is kept short, since it may
+ * show that the store's ETags cannot verify the uploaded parts. */
 #define EARLY_FIRST_GROWTHS 4u
 #define EARLY_LATER_GROWTHS 16u
 

@@ -10,6 +10,7 @@
  * access. They come without a path, and with hashes for their URI and account. */
 #define OP_WITH_HIDDEN (1u << 23)
 
-/* Appends the hidden URL. The scheme and the separators stay. A text without a scheme is treated as a host. Errors:
- * -ENOMEM. */
+/* Appends the URL with its names replaced by short hashes. The scheme and the separators stay. A text without a scheme
+ * is treated as a host.
+ * Errors: -ENOMEM. */
 int url_hide(struct text url, struct buf *out);

@@ -33,7 +33,8 @@ union store_usage {
 /* Classifies an HTTP status. Status 0 means that there was no response. */
 enum store_outcome store_outcome_of(int http_status);
 void store_usage_add(union store_usage *to, const union store_usage *u);
-/* Returns a count of requests. UFS_VERBS and OUTCOMES mean all. */
+/* Returns the number of requests with this verb and outcome. Pass UFS_VERBS for any verb, and OUTCOMES for any
+ * outcome. */
 uint64_t store_usage_requests(const union store_usage *u, enum ufs_verb verb, enum store_outcome outcome);
 /* Encodes the usage for messages and records, as little-endian words. A reader takes missing words as 0. */
 struct text store_usage_pack(const union store_usage *u, uint8_t out[USAGE_BYTES]);
