@@ -36,7 +36,7 @@ void auth_openssl_init(void);
 void auth_random(void *p, size_t n);
 
 bool auth_id_is_valid(struct text id);
-/* The three functions below require a valid id. */
+/* The next three functions read the parts of a key's id, which must pass auth_id_is_valid(). */
 struct text auth_id_issuer(struct text id);
 bool auth_id_is_cluster(struct text id);
 uint64_t auth_id_holder(struct text id);
