@@ -16,5 +16,6 @@ struct coverage {
     _Atomic bool closed_gap;       /* a read has ended right before a cell that was read earlier */
 };
 
-/* Records that [offset, end) of a file of this size was read. Returns whether that has added a cell. */
+/* Records that [offset, end) of a file of this size was read. Returns whether one more of the file's sampled regions
+ * (cells) now counts as read. */
 bool coverage_add(struct coverage *c, uint64_t size, uint64_t offset, uint64_t end);

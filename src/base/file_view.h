@@ -10,8 +10,8 @@
  * thread uses it. */
 void file_view_allow(int fd);
 
-/* Returns a mapping of the file's first `end` bytes, valid until the close. Returns NULL if there is none, as for a
- * file that is rarely queried. */
+/* Returns a mapping of the file's first `end` bytes, for mincore(2). It is valid until file_view_close(). Returns NULL
+ * if there is none, as for a file whose mapping is rarely requested. */
 const char *file_view_get(int fd, uint64_t end);
 
 /* Like close_fd(), and also unmaps the cached mappings of the descriptor. */

@@ -25,8 +25,8 @@ static int query_root(const char *point)
     return statx(AT_FDCWD, point, AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st);
 }
 
-/* Makes the query in the forked child, which may call only async-signal-safe functions. Closes stdout and stderr first,
- * so that a child that hangs does not hold them open. */
+/* Calls question() on the mount point in the forked child, which may call only async-signal-safe functions. Closes
+ * stdout and stderr first, so that a child that hangs does not hold them open. */
 static void run_in_child(int (*question)(const char *), const char *point, int response_fd)
 {
     for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++)

@@ -9,13 +9,13 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* Returns whether this process may query a file of this owner and gets a true result. Under a seccomp filter, which may
- * kill the process for the query (systemd's @system-service does), it returns false unless the program has called
- * page_cache_query_under_filter(). */
+/* Returns whether this process may ask the kernel which pages of a file of this owner are cached, and gets a truthful
+ * response. Under a seccomp filter, which may kill the process for the query (systemd's @system-service does), it
+ * returns false unless the program has called page_cache_query_under_filter(). */
 bool page_cache_may_query(uid_t owner);
 
-/* Permits the queries under a seccomp filter. This is for our programs, whose systemd units allow the calls or make
- * them fail with EPERM. Call this before threads start. */
+/* Permits the queries of the page cache, cachestat(2) and mincore(2), under a seccomp filter. This is for our programs,
+ * whose systemd units allow the calls or make them fail with EPERM. Call this before threads start. */
 void page_cache_query_under_filter(void);
 
 /* Returns whether all pages of the range are in the page cache. Bytes after the end of the file count as cached. Also

@@ -12,8 +12,8 @@ struct rate {
     uint64_t at_ns;
 };
 
-/* Returns the time until the bucket holds no more than it leaks in burst_ns, or 0 if the caller may continue now.
- * bytes_per_s 0 means no limit. */
+/* Returns how long the caller must wait to stay within bytes_per_s (0: no limit), or 0 if it may continue now. The
+ * caller may be ahead of that rate by burst_ns. */
 static inline uint64_t rate_delay_ns(struct rate *r, uint64_t now_ns, uint64_t bytes_per_s, uint64_t burst_ns)
 {
     double leaked = (double)bytes_per_s * (double)(now_ns - min(r->at_ns, now_ns)) / NS_PER_S;

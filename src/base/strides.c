@@ -18,7 +18,8 @@ static bool have_equal_jumps(const struct strides *s, uint64_t a, uint64_t b)
     return max(to_a, to_b) - min(to_a, to_b) < SLACK_BYTES;
 }
 
-/* Returns the period that explains the most of the latest jumps, and of equally good ones the shortest. */
+/* Returns after how many jumps (forward seeks) the reader's pattern repeats. Chooses the period that matches the most
+ * of the latest jumps, and of equally good ones the shortest. */
 static uint32_t find_period(const struct strides *s, uint64_t last)
 {
     const uint32_t jumps = (uint32_t)min(last, (uint64_t)STRIDES_RANGES - 1);
@@ -54,7 +55,8 @@ bool strides_add(struct strides *s, uint64_t offset, uint64_t end)
     return jumps && s->period;
 }
 
-/* The last range may still grow, so the prediction repeats the period before that range. */
+/* The reader may not have finished its last range of sequential reads. So the prediction repeats the cycle of ranges
+ * before that one. */
 bool strides_predict(const struct strides *s, uint32_t n, uint64_t *ret_start, uint64_t *ret_end)
 {
     const uint64_t period = s->period, last = s->count - 1;

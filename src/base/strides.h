@@ -19,7 +19,8 @@ struct strides {
     _Atomic bool predicted;  /* the last range was predicted */
 };
 
-/* Records that [offset, end) was read. Returns whether this begins a range and the next ones can be predicted. */
+/* Records that [offset, end) was read. Returns whether this read follows a seek, and the reader's next seeks can be
+ * predicted. */
 bool strides_add(struct strides *s, uint64_t offset, uint64_t end);
 
 /* Predicts the nth range after the last one, with n from 1. Returns false if there is no pattern. */

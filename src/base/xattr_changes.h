@@ -10,7 +10,8 @@
 
 #include "base/text.h"
 
-/* The list is stored and sent like an attribute of this name, which users can neither read nor set. */
+/* The list of a file's changed extended attributes is stored and sent like an attribute of this name, which users can
+ * neither read nor set. */
 #define XATTR_CHANGES "curvine.changes"
 
 /* Takes the first name off the list. */
