@@ -145,7 +145,8 @@ int config_load_toml(struct config *c, const char *name, const char *text)
     if (s.count[CLIENT_HOST] != s.count[CLIENT_PORT])
         return config_refuse(c, "%s: client.master_addrs: each address needs a hostname and a port", name);
 
-    /* Choose the list of hosts in the order that the client of the Rust project named Curvine uses. */
+    /* Take the masters' hosts from the client's section, else the journal's, else the master's. The client of the Rust
+     * project named Curvine has the same order. */
     const enum field hosts = s.count[CLIENT_HOST] ? CLIENT_HOST : s.count[JOURNAL_HOST] ? JOURNAL_HOST : MASTER_HOST;
     struct buf masters cleanup(buf_fini) = {0};
     for (uint32_t i = 0; i == 0 || i < s.count[hosts]; i++) {

@@ -98,8 +98,9 @@ struct daemon_overlay {
     void (*apply)(struct daemon_overlay *o, const struct option_section *const *own, struct config **config);
 };
 
-/* Applies the cluster's settings (the overlay) on top of the files, now and after each reload. NULL only forgets the
- * overlay. Any thread may call this once the daemon's components have started. */
+/* Applies the cluster's settings (the overlay) on top of the files, now and after each reload. NULL unregisters the
+ * overlay, but leaves the current values in effect. Any thread may call this once the daemon's components have
+ * started. */
 void daemon_set_overlay(struct daemon *d, struct daemon_overlay *o);
 
 /* Returns the daemon's registry of metrics. */

@@ -9,7 +9,7 @@
 
 static uint32_t distance(struct text a, struct text b)
 {
-    /* Row i of the table needs the two rows before it. */
+    /* Each row of the edit distance table depends only on the two rows before it, so three rows are kept. */
     uint32_t rows[3][NEAREST_WORD_MAX + 1];
     for (uint32_t j = 0; j <= b.n; j++)
         rows[0][j] = j;
@@ -53,8 +53,8 @@ void nearest_offer(struct nearest *n, const char *word)
     struct text w = text_of(word);
     if (n->wanted.n == 0 || n->wanted.n > NEAREST_WORD_MAX || w.n > NEAREST_WORD_MAX || are_opposites(n->wanted, w))
         return;
-    /* A word is near with one typo if it is short, or at most one in three letters. A word that begins with the typed
-     * text is near too. */
+    /* A word is worth suggesting if it differs from the typed text by one typo, or by at most one typo in three
+     * letters. So is a word that begins with the typed text. */
     uint32_t d = distance(n->wanted, w), limit = max(1u, min(n->wanted.n, w.n) / 3);
     if (d > limit && n->wanted.n >= 3 && w.n > n->wanted.n && memcmp(w.p, n->wanted.p, n->wanted.n) == 0)
         d = limit;

@@ -76,7 +76,8 @@ static bool next_constant(const char **at, struct text *ret)
     return true;
 }
 
-/* Returns the length of the common prefix of all constants, up to an underscore. */
+/* Returns the length of the prefix that an option's enum constants share, up to an underscore: 4 for ACK_QUORUM and
+ * ACK_LOCAL. */
 static uint32_t shared_prefix(const char *choices)
 {
     struct text first, c;
