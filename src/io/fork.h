@@ -8,8 +8,8 @@
 
 #include <stdint.h>
 
-/* Takes the lock of the marked descriptors. fork() waits for this lock, so a child never finds it taken. Hold it
- * from making a descriptor until it is marked. */
+/* Locks the set of descriptors that are marked to be closed in a forked child. fork() waits for this lock, so a child
+ * never finds it taken. Hold it from making a descriptor until it is marked. */
 void fork_lock(void);
 void fork_unlock(void);
 

@@ -46,8 +46,8 @@ void io_queue_fini(struct io_queue *q);
 
 /* Appends a task. Errors: -EAGAIN the queue has no thread, and cannot start one. */
 int io_queue_push(struct io_queue *q, struct io_task *task);
-/* Like io_queue_push(), but the task runs ahead of the other tasks and beyond the limit. It is for a caller that
- * waits, and may hold a resource that running tasks need. */
+/* Like io_queue_push(), but the task runs before the queued ones, even if the limit of running tasks is reached. Use it
+ * if the caller waits for the task, and may hold a resource that the running tasks need. */
 int io_queue_push_now(struct io_queue *q, struct io_task *task);
 
 /* Removes a task that has not begun, and returns true. The caller then owns the task again. */

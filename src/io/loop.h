@@ -70,7 +70,8 @@ int loop_run(struct loop *loop);
 int loop_start(struct loop *loop);
 int loop_join(struct loop *loop);
 
-/* Makes loop_run() end (see "Stopping" above). Any thread may call this, any number of times. */
+/* Makes loop_run() end once the operations in flight are cancelled. New ones fail with -CV_STOPPING. Any thread may
+ * call this, any number of times. */
 void loop_stop(struct loop *loop);
 
 /* Return the backend in use: "uring" or "epoll"; LOOP_URING or LOOP_EPOLL, never LOOP_AUTO. Any thread. */
@@ -125,8 +126,8 @@ int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg);
 void loop_help_begin(void);
 void loop_help(void);
 
-/* Call this on a loop. If the thread is only running the loop's work in loop_help(), defers the job until that thread
- * has left the loop, and returns true. */
+/* Call this from a loop's callback. If the callback runs on another thread, which does the loop's work in loop_help(),
+ * this defers the job until that thread has left the loop, and returns true. */
 bool loop_help_defer(struct loop_job *job);
 
 /* ---- hooks: they run once at the end of an iteration ---- */
