@@ -26,7 +26,8 @@
 #define RATE_MS            3000 /* the rate is an average over about this time */
 #define THREADS_PER_WORKER 32u
 #define LOAD_THREADS       128u /* threads of a load for each worker, since latency dominates for small files */
-/* Small files that are fetched at once in groups, for each worker. A group waits for its slowest file. */
+/* The most small files that a load fetches at once, for each worker. One thread requests a group of them, and waits for
+ * the slowest. */
 #define GROUPED_FILES 256u
 #define BATCH_THREADS 2u
 #define MENDS_MAX     3
@@ -186,8 +187,8 @@ static int pass_start(struct drive *d, struct job_pass *p)
             buf_append(&p->everyone, &m->worker, sizeof(m->worker)) < 0)
             return -ENOMEM;
     /* The first pass refreshes the metadata, so it also finds the objects that are new in a bucket. Later passes use
-     * only names that the master knows. So do free and unpin: only a known name can have cached blocks, and a listing
-     * would replace the names of changed objects. */
+     * only names that the master knows. So do all passes of the jobs "free" and "unpin": only a known file can have
+     * cached blocks, and a listing would replace the known files whose objects have changed. */
     const bool fresh = first && steps != &job_free_steps;
     const bool groups = steps->group && p->began.job.kind == JOB_LOAD && !d->spec->threads && !p->everyone.n;
     const struct job_run_options o = {

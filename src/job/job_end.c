@@ -254,7 +254,8 @@ static int note_entry(const struct ufs_entry *entry, void *any)
     return 0;
 }
 
-/* Returns 1 for a directory, or 0 if only a lookup in its parent can show the type. */
+/* Returns 1 if the copy's source `e` is a directory. Returns 0 if it may be a file, and so must be looked up in its
+ * parent directory. */
 static int is_directory(const struct job_end *e, char *why)
 {
     struct job_entry entry = {0};

@@ -30,9 +30,9 @@ static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
                 (struct job_layout){e.attr.size, e.base_version, a.attachment, e.block_shift};
 }
 
-/* Returns a file's layout from the cached pages, and fetches the file's page if that pays. A page gains files while
- * their directories are listed, so it is fetched again whenever its misses have doubled. If the page before was used
- * often, this one is fetched at its first use. */
+/* Returns a file's layout from the cached pages of layouts, each of which covers a range of inode numbers. Fetches the
+ * file's page after PAGE_MISSES misses, and again whenever the misses have doubled, because a page gains files as their
+ * directories are listed. If the preceding page was used often, fetches this one at its first use. */
 static struct job_layout layouts_find(struct layouts *all, struct curvine *cv, uint64_t inode)
 {
     const uint64_t page = inode / CATALOG_PAGE_INODES;

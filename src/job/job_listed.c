@@ -23,7 +23,8 @@
 struct batch {
     const struct job_end *from, *to;
     struct client_thread as;
-    /* Free and unpin avoid the store, but do look up a given path that the master does not know. */
+    /* Look a path up in the store if the master does not know it. Set for the jobs "free" and "unpin", which otherwise
+     * send the store no request. */
     bool query_if_unknown;
     unsigned count;
     _Atomic unsigned taken;
@@ -56,7 +57,8 @@ static uint32_t *names_beside(struct directories *d, const char *path)
     return &d->slots[at].names;
 }
 
-/* Counts the paths in each directory. If memory runs out, the requests only lack the hint of how many names follow. */
+/* Counts how many of the job's paths lie in each directory. Lookups pass that count to the master as a hint. If memory
+ * runs out, they just lack the hint. */
 static void directories_count(struct directories *d, struct text paths, uint32_t first)
 {
     char path[JOB_PATH_SIZE] = "";
@@ -160,7 +162,8 @@ static int add_file(struct job_pass *p, const struct job_listed *l, const char *
     item->is_file = true;
     item->inode = e->inode;
     item->in_catalog = in_read_only_tree && kind == JOB_LOAD;
-    /* The item's bytes count towards the job's total. Free and unpin count the cached bytes instead, so they get 0. */
+    /* The item's bytes count towards the job's total. The jobs "free" and "unpin" count the cached bytes instead, so
+     * they get 0. */
     item->bytes = kind == JOB_FREE || kind == JOB_UNPIN ? 0 : range.end - range.begin;
     return job_run_add(p->run, item);
 }

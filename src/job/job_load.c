@@ -20,8 +20,8 @@
 #define AGAIN_MS         1000
 #define CHUNK            (1u << 20)
 #define STEPS_PER_SECOND 8 /* under a rate limit, a block is fetched in so many requests a second */
-/* Larger blocks have their own, lower limit of concurrent fetches: a few saturate the network, and more would miss
- * their deadlines. */
+/* Blocks above this size have their own, lower limit of concurrent fetches. A few of them saturate the network, and
+ * with more the fetches would miss their deadlines. */
 #define LARGE_BYTES (4u << 20)
 #define TRIES       3
 
@@ -177,7 +177,8 @@ static int fill_with_retries(struct job_pass *p, const struct part *part, const 
         struct msg_block_fill_response a = {0};
         struct job_call c cleanup(job_call_fini) = {MSG_block_fill, m, &a};
         const int r = !attempt && part->error ? part->error : fill_in_slot(p, part, &c);
-        /* `filled` would count one fetch for each worker that waits for it. */
+        /* If several workers load this block, they may wait for one download from the store. `missed` counts its bytes
+         * for one of them, while `filled` would count them for each. */
         *fetched += part->worker ? a.missed : a.filled;
         moved_ms = r == -CV_STORE_WORKS ? clock_ms() : moved_ms;
         if (r == -CV_STORE_WORKS || (is_passing(r) && ++failures < TRIES))

@@ -38,7 +38,8 @@ struct job_pass {
     struct buf everyone; /* with JOB_EVERYWHERE, the ids (u64) of the workers in service; set before the first item */
 
     struct buf
-        /* For free: zero-terminated paths of attachments with max_staleness=never; set before the first item. */
+        /* For a job that frees cached data: the paths of the attachments with max_staleness=never, each ending in a
+         * zero. Set before the first file is processed. */
         unexpiring;
 
     /* Slots limit how many blocks a load fetches at once (job_load.c). */
@@ -53,8 +54,8 @@ struct job_pass {
 
     /* Only the walker uses these (job_pin.c). */
     bool pin_space_is_estimate; /* pin_space is a lower bound, which counts all pins as the job's subtree's */
-    /* The estimated pin_space minus the bytes of all copies of the files listed so far; when it runs out, pin_space is
-     * computed exactly. */
+    /* What remains of the estimated budget for pins (pin_space) after all copies of the files listed so far. When
+     * nothing remains, the budget is computed exactly. */
     uint64_t pin_space_unlisted;
 
     pthread_mutex_t layouts_mutex; /* guards the layouts, also while a page is fetched */

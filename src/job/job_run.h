@@ -69,8 +69,8 @@ struct job_run_options {
 /* Starts a pass. *ret is set before the first step runs. Errors: -ENOMEM; -EAGAIN no thread. */
 int job_run_start(const struct job_run_options *o, struct job_run **ret);
 
-/* Cancels the running steps. The cursor does not pass their items. error < 0: the whole pass has failed, and `why` is
- * the reason. */
+/* Cancels the running steps. The job's position for resuming (its cursor) stays before their items. error < 0: the
+ * whole pass has failed, and `why` is the reason. */
 void job_run_stop(struct job_run *run, int error, const char *why);
 
 /* Stops the run, waits for its threads and frees it. Do not call it from a step. */
@@ -97,8 +97,8 @@ uint32_t job_run_view(struct job_run *run, struct job_run_view *ret, struct buf 
 
 /* --- for steps ------------------------------------------------------------------------------------------------------------------ */
 
-/* Allocates an item whose path is top, listed and below, joined by '/'. NULL: no memory, which job_run_add()
- * reports. */
+/* Allocates an item whose path joins the arguments `top`, `listed` and `below` with '/'. NULL: no memory, which
+ * job_run_add() reports. */
 struct job_item *job_item_new(uint32_t path_number, const char *top, const char *listed, const char *below);
 
 /* Adds an item to the pass. Waits while too many items lie beyond the cursor. An item with an error ends at once.
@@ -108,7 +108,8 @@ int job_run_add(struct job_run *run, struct job_item *item);
 /* Waits until all items that were added have ended. Errors: -ECANCELED. */
 int job_run_wait_idle(struct job_run *run);
 
-/* The same, and makes the totals final. walk() calls this after its last item. Errors: -ECANCELED. */
+/* Waits until all added items have ended, and marks the job's totals as final. walk() calls this after its last item.
+ * Errors: -ECANCELED. */
 int job_run_drain(struct job_run *run);
 
 void job_run_resize(struct job_run *run, struct job_item *item, uint64_t bytes);

@@ -15,7 +15,8 @@
 #include "client/rpc/client_thread.h"
 
 #define KEPT_PAGES 64 /* pages that are kept while a listing's order is checked; later ones are listed twice */
-/* Tries of a listing that times out: the master continues to list a huge directory after our deadline. */
+/* How often we try a listing that times out. A later try can succeed, because the master goes on listing a huge
+ * directory after our deadline. */
 #define LIST_TRIES 20
 
 /* ---- the namespace ------------------------------------------------------------------------------------------------------------ */
