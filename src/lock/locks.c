@@ -66,7 +66,7 @@ static void waiter_remove(struct locks *t, struct lock_waiter *w)
     free(w);
 }
 
-/* The requests for a file that were woken and have not been retried yet. */
+/* The waiting lock requests of one file whose clients were told to retry, and have not done so yet. */
 struct rivals {
     struct lock_waiter *waiters[RIVALS_MAX];
     uint32_t count;
@@ -121,7 +121,8 @@ static void queue_advance(struct locks *t, uint64_t inode)
 
 /* ---- deadlocks ---- */
 
-/* Adds the waiting requests of the holder's owner to the search, right after `at`. */
+/* Extends the search for a deadlock: adds the requests with which the owner of the locks `h` is itself waiting, to be
+ * visited right after `at`. */
 static void search_from(struct locks *t, const struct lock_holder *h, struct lock_waiter *at)
 {
     for (struct link *l = link_table_find(&t->waiters, h->owner); l; l = link_table_next(l)) {

@@ -25,8 +25,8 @@ struct locker {
     struct link link; /* key: session */
     struct lock_account account;
     uint64_t round; /* the number of the session's last report of its locks (locks_tell); 0: none to this leader */
-    /* Counts the wake-ups for the session since its last report: of its waiting requests, and to ask it to confirm its
-     * locks. */
+    /* Counts the wake-ups for the session since it last reported its locks. A wake-up tells it to retry a waiting
+     * request, or to confirm that it still holds its locks. */
     uint64_t wakes;
     bool confirms;
     /* The numbers of the last request to the session to confirm its locks, and of the last that it has confirmed. */
