@@ -75,7 +75,7 @@ extern const struct field_desc {
     enum unit unit;
 } field_descs[FIELDS_MAX];
 
-/* Converts an amount to the value of a rate field. */
+/* Converts an amount that was counted during span_ns to a rate per second, in the field's unit. */
 uint64_t field_rate(enum field field, uint64_t amount, uint64_t span_ns);
 /* Returns the value of a UNIT_SHARE field, at most 100%. */
 uint64_t field_share(uint64_t part, uint64_t whole);

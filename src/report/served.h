@@ -38,8 +38,9 @@ struct served_runs {
     _Atomic uint32_t begun;
 };
 
-/* Adds a read to the file's streams, and returns the bytes to count for it. may_be_ahead: the read may be only a
- * kernel's read-ahead. Unless it begins a sequential stream, such a read counts only when the stream continues. */
+/* Records a read in the file's sequential streams, and returns how many bytes to count as served. may_be_ahead: the
+ * read may be only the kernel's read-ahead. Unless it begins a stream, such a read counts only once the next read
+ * continues the stream. */
 uint64_t served_runs_add(struct served_runs *r, uint64_t offset, uint64_t end, bool may_be_ahead, bool *ret_jumped);
 
 /* Adds a ROW_SERVED for each attachment that was read since the last call. Only one thread may call this. */
