@@ -4,6 +4,6 @@
  * source. This module adds an explanation. */
 #pragma once
 
-/* Installs a SIGABRT handler for the whole process. After such an assertion, it prints the database, its directory and
- * the advice. */
+/* Installs a SIGABRT handler for the whole process. When an assertion inside RocksDB fails, it prints the name of the
+ * database, its directory and `advice`. */
 void rocks_abort_explain(const char *database, const char *dir, const char *advice);

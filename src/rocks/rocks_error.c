@@ -57,7 +57,8 @@ int rocks_error(const char *text)
         {"IO error: lock hold by current process", -CV_LOCKED},    /* this process has opened the database twice */
         {"NotFound: ", -ENOENT},
         {"Result incomplete: ", -EAGAIN},
-        /* Only reads with ROCKS_MEMORY set a deadline: not in memory. */
+        /* This means that the data is not in memory. Only reads with ROCKS_MEMORY set a deadline, to stay off the
+         * disk. */
         {"Operation timed out: Deadline exceeded", -EAGAIN},
         {"Invalid argument: ", -EINVAL},
         {"Not implemented: ", -ENOTSUP},

@@ -58,9 +58,9 @@ rocksdb_readoptions_t *rocks_read_options_new(enum rocks_tier tier)
 {
     rocksdb_readoptions_t *o = rocksdb_readoptions_create();
     rocksdb_readoptions_set_read_tier(o, (int)tier);
-    /* Keep a read from memory off the disk by a deadline that has always passed, a microsecond after 1970. The read
-     * tier is not enough: RocksDB reads a partition of an index regardless of it (PartitionIndexReader::NewIterator).
-     * But it checks the deadline before each read of a file. */
+    /* A read with ROCKS_MEMORY must not wait for the disk, so give it a deadline in the past, a microsecond after 1970.
+     * The read tier is not enough: RocksDB reads a partition of an index regardless of it
+     * (PartitionIndexReader::NewIterator). But it checks the deadline before each read of a file. */
     if (tier == ROCKS_MEMORY)
         rocksdb_readoptions_set_deadline(o, 1);
     /* Ignore range deletions, which we never write. Iterators that check for them (RocksDB 7.7 to 8.5.0, #11782)

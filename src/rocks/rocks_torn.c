@@ -64,8 +64,9 @@ static bool fits_another_type(const struct buf *file, size_t at)
     return false;
 }
 
-/* Returns whether a fragment's checksum fits another length. Among so many lengths, one may fit by chance. So the
- * block must also end there, or continue with a valid fragment. */
+/* Returns whether a log fragment's checksum matches with another length than its header says, so the length field is
+ * damaged. One of the many lengths may match by chance. So the block must also end at that length, or continue with a
+ * valid fragment. */
 static bool fits_another_length(const struct buf *file, size_t at)
 {
     const size_t limit = block_end(file, at);
