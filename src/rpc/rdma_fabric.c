@@ -242,8 +242,9 @@ void rdma_slot_give_back(struct rdma_slot *shown)
     slot_move_to(s, &s->path->endpoint->idle);
 }
 
-/* Drops the buffer's pages, but keeps its addresses reserved. A late write of an adapter goes to the old pages, but a
- * software provider writes to the address, even after the memory key was closed. */
+/* Drops the buffer's pages, but keeps its addresses reserved. A late RDMA write by a network adapter goes to the
+ * dropped pages. But libfabric's software providers write to the virtual address, even after the buffer was
+ * unregistered. */
 void rdma_slot_abandon(struct rdma_slot *shown)
 {
     struct slot *s = container_of(shown, struct slot, shown);

@@ -27,7 +27,8 @@ struct rdma_path_options {
     void *arg;
 };
 
-/* Creates a path, and starts to open the loop's endpoint if necessary. Errors: -ENOMEM; -CV_FORKED. */
+/* Creates the RDMA state of one connection (a path), and starts to open the loop's libfabric endpoint if necessary.
+ * Errors: -ENOMEM; -CV_FORKED. */
 int rdma_path_new(const struct rdma_path_options *options, struct rdma_path **ret);
 struct rdma_path *rdma_path_ref(struct rdma_path *p);
 struct rdma_path *rdma_path_unref(struct rdma_path *p); /* p may be NULL */

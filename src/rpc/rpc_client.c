@@ -201,8 +201,9 @@ static uint64_t request_id(const struct rpc_client *c, uint32_t place)
     return (uint64_t)c->places[place].generation << 32 | place;
 }
 
-/* Abandons a sent call: notifies the server, or keeps the table entry for options.late(). Once the entry is freed, a
- * response that is under way is dropped, because the entry's generation has changed. */
+/* Gives up a call that was sent. Tells the server to cancel it, or keeps its entry in the table of calls so that
+ * options.late() gets the response. A response to a freed entry is dropped, because its request id no longer
+ * matches. */
 static void abandon_place(struct rpc_call *call)
 {
     struct rpc_client *c = call->client;
@@ -629,7 +630,8 @@ static void attempt_failed(struct rpc_client *c, int error)
     bool refused = error == -CV_WRONG_CLUSTER || error == -CV_WRONG_INCARNATION || rpc_hello_is_refusal(error);
     fail_all(c, &c->waiting, refused ? error : -CV_UNREACHABLE);
     fail_all(c, &c->sent, -CV_CLOSED);
-    /* This comes last, because the callbacks above may have made new calls, which fail in separate jobs. */
+    /* Check last whether a closing client can be freed. The callbacks of the failed calls may have started new calls,
+     * which fail in later loop jobs and still need the client. */
     free_when_quiet(c);
 }
 

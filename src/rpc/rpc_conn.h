@@ -53,7 +53,8 @@ struct rpc_conn_ops {
     void (*drained)(struct rpc_conn *c, void *user);
 
     /* Called before the data of a large frame arrives. Returns the memory that receives the data, or NULL for a buffer
-     * of the connection. The connection uses that memory until it runs *ret, which is before frame(). May be NULL. */
+     * of the connection. The connection uses that memory until it calls the release callback *ret, which it does before
+     * frame(). May be NULL. */
     uint8_t *(*place)(struct rpc_conn *c, const struct frame_header *header, void *user, struct rpc_release **ret);
 };
 

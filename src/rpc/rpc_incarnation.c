@@ -18,8 +18,9 @@
 #define TEXT_BYTES (UUID_STRING + 32)
 #define CRC_BYTES  9
 
-/* Formats the file: a line such as "0f8fad5b-d9cb-469f-a165-70867728950e 2", and the CRC32C of that line in a second
- * one. Format 1 has only the first, and its readers read no further. Returns the length. */
+/* Formats the file that records the cluster's latest incarnation, and returns its length. The first line is like
+ * "0f8fad5b-d9cb-469f-a165-70867728950e 2", and the second is its CRC32C. Older programs write and read only the first
+ * line. */
 static int format(const struct rpc_incarnation *latest, char text[TEXT_BYTES])
 {
     char id[UUID_STRING];

@@ -21,7 +21,8 @@
  * often. */
 #define INCARNATIONS_AHEAD_MAX 1000u
 
-/* Returns whether a program of incarnation `own` (0: unknown) must give way to `theirs`. */
+/* Returns whether `theirs` is a later incarnation of the cluster than `own` (0: unknown), and not implausibly far
+ * ahead. A cluster begins a new incarnation when it is recovered by force. */
 static inline bool rpc_incarnation_is_later(uint32_t theirs, uint32_t own)
 {
     return own && theirs > own && theirs - own <= INCARNATIONS_AHEAD_MAX;

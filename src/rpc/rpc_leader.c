@@ -119,8 +119,8 @@ static void set_leader(struct rpc_leader *l, struct master_link *s)
     l->o.found(s->client, l->o.user);
 }
 
-/* Accepts the candidate once all masters have responded or failed, because another one may serve in a later
- * incarnation. */
+/* Accepts the master that claims to lead, once all masters have responded or failed, or MEET_MS has passed. We wait
+ * because another master may lead a later incarnation of the cluster. */
 static void choose_leader(struct rpc_leader *l)
 {
     struct master_link *s = l->candidate;
@@ -420,7 +420,8 @@ void rpc_leader_close(struct rpc_leader *l, void (*closed)(void *arg), void *arg
     l->closed = closed;
     l->closed_arg = arg;
     loop_timer_stop(l->loop, &l->timer);
-    /* One count for each client, and one for this function, so that the close also completes without clients. */
+    /* Count the RPC clients that must finish closing, plus one for this function, so that closed() also runs if there
+     * are none. */
     l->open = l->count + 1;
     for (unsigned i = 0; i < l->count; i++)
         rpc_client_close(l->seats[i].client, on_closed, l);

@@ -58,7 +58,7 @@ void rpc_leader_call_pause(struct rpc_leader_call *call, struct list *where, uin
 bool rpc_leader_call_missed(int result);
 
 /* Resends a call whose leader was lost, at once if another master leads by now and calls may be sent (`open`).
- * Otherwise the call waits. Returns true if the call's leader is still the known one, so the caller must call
+ * Otherwise the call waits. Returns true if we still regard the lost master as the leader. The caller must then call
  * rpc_leader_lost(). */
 bool rpc_leader_call_again(struct rpc_leader_call *call, bool open);
 

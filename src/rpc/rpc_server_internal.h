@@ -59,7 +59,8 @@ struct rpc_peer {
     struct list stranger;    /* links the peer into server->strangers until it is admitted */
     struct rpc_share *share; /* the client's fair-share counters. NULL: a daemon, or not admitted yet */
     struct loop_timer held;  /* runs while the connection is paused because its client is over its limits */
-    /* Links the peer into share->line, the wait for a later iteration. Only the first one's timer runs. */
+    /* Links the connection into share->line, its client's queue of connections that are paused until a later loop
+     * iteration. Only the first one in that queue has its timer running. */
     struct list in_line;
     /* The loop iteration, identified by its time, in which this connection need not yield to other clients. */
     uint64_t iteration;

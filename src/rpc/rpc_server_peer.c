@@ -124,7 +124,8 @@ void rpc_peer_on_held(struct loop_timer *timer)
         resume_queued(p->share);
 }
 
-/* Only the request's count is released. Its bytes still count, which bounds how many requests one client can park. */
+/* The waiting request stops counting towards its client's limit of requests. Its bytes still count towards the limit of
+ * bytes, which bounds how many such requests one client can have. */
 void rpc_request_park(struct rpc_request *q)
 {
     struct rpc_peer *p = q->peer;

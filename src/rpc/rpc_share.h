@@ -14,7 +14,8 @@
 #include "base/list.h"
 
 #define SHARE_REQUESTS 2048 /* requests in progress at once, which the busy clients divide among them */
-/* A client counts as busy from so many requests in progress; no client's limit is lower. */
+/* A client counts as busy if it has at least this many requests in progress. Every client is allowed at least this
+ * many. */
 #define SHARE_BUSY          64
 #define SHARE_FLOOR         16           /* SHARE_REQUESTS pauses no connection with fewer requests in progress */
 #define SHARE_BYTES         (64u << 20)  /* the most bytes of one client's requests in progress */
