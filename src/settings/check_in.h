@@ -27,5 +27,6 @@ struct check_in_options {
     void *arg;
 };
 
-/* Calls daemon_run(), and checks in while that runs. */
+/* Calls daemon_run(). While that runs, reports to the leader about once a second, and receives the cluster's
+ * settings. */
 int check_in_run(struct daemon *d, const struct check_in_options *o);
