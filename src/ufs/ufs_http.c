@@ -379,8 +379,8 @@ static void reuse_certificates(struct ufs_transfer *t, const struct ufs_http *h)
 #endif
 }
 
-/* Keeps a request from reusing connections that were idle when the pool became suspect, since those may be dead.
- * libcurl counts idle times in whole seconds, so the first 2 s use only new connections. */
+/* Keeps a request from reusing connections that were idle when we last saw a sign of a dead connection (suspect_ns),
+ * since those may be dead too. libcurl counts idle times in whole seconds, so the first 2 s use only new ones. */
 static void choose_connection(CURL *e, const struct ufs_http_request *q)
 {
     const long since_s = q->http->suspect_ns ? (long)((clock_ns() - q->http->suspect_ns) / NS_PER_S) : LONG_MAX;
@@ -581,8 +581,8 @@ static void recheck_soon(struct ufs_http_request *q)
         loop_timer_start(q->http->loop, &q->timer, is_watched ? min(deadline_ns, clock_ns() + SAMPLE_NS) : deadline_ns);
 }
 
-/* Checks the deadline of a queued request. While the store serves the requests before it, a watched request counts as
- * making progress, and its deadline may be extended. */
+/* Checks the deadline of a queued request. While the store serves the requests before it, a request whose caller
+ * watches its progress (op->watch) counts as making progress, and its deadline may be extended. */
 static void check_waiting(struct loop_timer *timer)
 {
     struct ufs_http_request *q = container_of(timer, struct ufs_http_request, timer);

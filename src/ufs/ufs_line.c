@@ -10,12 +10,13 @@
 #define LIMIT_LEAST       4u /* the lowest limit after SlowDown, so that one stalled request cannot stop all others */
 #define RECOVER_RESPONSES 8u /* after SlowDown, the limit grows by one for so many responses */
 #define REST_ROUNDS       16u
-/* With small requests, a doubled limit gets so many rounds to show a gain. Opening connections, or one delay, can spoil
- * such a short round. */
+/* After the limit of connections was doubled, small requests get this many rounds of measurement to show more
+ * throughput. Their rounds are short, so opening connections, or one delay, can spoil one. */
 #define BRIEF_ROUNDS  4u
 #define GAIN_LEAST    1.25
 #define REQUEST_BYTES (256u << 10) /* added to each request's bytes, so that small ones count as throughput */
-/* If requests take longer, the limit is lowered, not doubled: they could miss their deadlines. */
+/* If requests take longer than this, the limit of connections is lowered instead of doubled, because they could miss
+ * their deadlines. */
 #define SLOW_NS (2 * NS_PER_S)
 
 #define MIB        (UINT64_C(1) << 20)

@@ -103,7 +103,8 @@ static bool add_within(struct rec_directory_usage u, uint64_t bytes_max)
 
 void ufs_meter_add_directory(const struct rec_directory_usage *usage)
 {
-    /* Path depths to try; each shorter one may fill another quarter of the memory limit. */
+    /* Count the directory under the first 8 components of its path, or under fewer as memory fills. Depth 8 may use a
+     * quarter of the memory limit, depth 4 half of it, and so on. */
     static const uint32_t levels[] = {8, 4, 2, 1};
     struct rec_directory_usage u = *usage;
     pthread_mutex_lock(&lock);

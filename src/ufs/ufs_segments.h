@@ -15,7 +15,8 @@
 
 #define UFS_SEGMENT_KEY_SIZE 128
 
-/* Returns the size of a segment, or 0 for an ordinary object. identity may be NULL. */
+/* If the identity belongs to a large file that write-back has stored as several objects (segments), returns the size of
+ * a segment. Returns 0 for an ordinary object. identity may be NULL. */
 uint64_t ufs_segment_bytes(struct text key, const struct ufs_identity *identity);
 struct ufs_identity ufs_segments_identity(uint64_t size, uint64_t segment_bytes, uint64_t tag);
 struct text ufs_segments_prefix(struct text key, char out[UFS_SEGMENT_KEY_SIZE]);

@@ -55,7 +55,8 @@ void ufs_wipe(struct buf *b)
 void ufs_shorten(char *s, size_t most)
 {
     static const char gap[] = "...";
-    /* Words up to word_min stay whole: that covers the names of all actions. */
+    /* Words of up to word_min bytes are not shortened, so the names of denied actions, such as "s3:GetObject", stay
+     * whole. */
     const size_t gap_n = strlen(gap), word_min = 48;
     for (size_t n; (n = strlen(s)) > most;) {
         char *longest = s;

@@ -19,7 +19,8 @@
 
 struct transfer_news {
     struct list pieces; /* buffers with a 2xx response's body; the receiver offers them to t->flow, or frees them */
-    /* It needs the request's body from wants_at on (ufs_transfer_feed()), and is done with the last bytes. */
+    /* The transfer needs more of the request's body, from offset wants_at on (ufs_transfer_feed()). It no longer uses
+     * the bytes that it was given last. */
     bool wants;
     uint64_t wants_at;
     bool ended;
@@ -84,7 +85,8 @@ struct ufs_transfer {
     } there;
 };
 
-/* The connections to one store, for each store loop. The caller sets the first two fields and zeroes the rest. */
+/* The connections to one store, for each event loop that runs libcurl. The caller sets the first two fields and zeroes
+ * the rest. */
 struct ufs_connections {
     struct loop *home;
     unsigned most;

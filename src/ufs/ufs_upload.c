@@ -126,7 +126,7 @@ static void slot_send(struct slot *l, enum ufs_write_kind kind, void (*done)(str
         .atomic = up->atomic,
         .same_content = run->inherits && !up->source && up->size == run->base.identity.size,
         .of_anybody = run->clears_key && run->result == 0,
-        /* This abort only precedes a new upload, which can do without it. */
+        /* Aborting an old upload before starting a new one may fail: the new upload does not depend on it. */
         .may_fail = kind == UFS_WRITE_ABORT && run->result == 0,
         .tag = run->tag,
         .attributes = up->attributes,
@@ -564,8 +564,8 @@ static int take_part(struct ufs_op *op, const struct ufs_part *part)
     struct ufs_upload_run *run = run_of(op);
     struct ufs_upload *up = run->up;
     struct ufs_part *planned = part->number >= 1 && part->number <= up->parts ? &run->parts[part->number - 1] : NULL;
-    /* Unless its content is compared, do not trust the last part before an earlier one has matched. After a change of
-     * part_size, a full part of the old size may look like the short last one. */
+    /* When resuming without comparing content, keep the store's last part only if an earlier part has the planned size.
+     * If part_size has changed, a full part of the old size may look like the short last one. */
     bool doubtful = part->number == up->parts && up->parts_done == 0 && !up->compare;
     if (!planned || doubtful || planned->size != part->size || *planned->etag || !*part->etag)
         return 0;

@@ -55,7 +55,8 @@ struct ufs_upload {
      * part in the store is then kept only if its ETag is the MD5 of those bytes. With share_bytes set, only the last
      * part is compared, and a difference gives -CV_SOURCE_CHANGED. */
     struct ufs_source *compare;
-    /* Hashes of sent parts, which are compared without an MD5; new parts are added. May be NULL. */
+    /* A cache of the hashes of parts that we have sent. With it, a resumed upload checks a part against the source
+     * without computing an MD5. The upload adds the parts that it sends. May be NULL. */
     struct ufs_sent *sent;
     /* Called when upload_id is new, so that the caller can record it. With this function or a given id, a failed upload
      * stays open, and the caller resumes or aborts it (UFS_WRITE_ABORT) if upload_id is not "". Otherwise the uploader

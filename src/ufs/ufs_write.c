@@ -21,7 +21,8 @@ static const struct probe_step {
     unsigned tests; /* the condition that this step tests; the store enforces it only if it refuses the step */
     const struct ufs_identity *expect;
 } steps[] = {
-    /* The delete comes first, because credentials that may not delete would leave the object behind. */
+    /* Test the right to delete before writing the test object. Credentials that may write but not delete would leave
+     * that object behind. */
     {UFS_WRITE_DELETE},
     {UFS_WRITE_PUT},
     {UFS_WRITE_PUT, UFS_ENFORCES_PUT | UFS_ENFORCES_CREATE, &ufs_absent},

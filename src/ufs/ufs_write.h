@@ -208,7 +208,8 @@ enum ufs_ability {
     UFS_CAN_TAG = 2048,
     UFS_SETS_METADATA = 1 << 24,     /* a COPY onto itself without a description moves no bytes, whatever the size */
     UFS_PARTS_ARE_OBJECTS = 1 << 25, /* parts are ordinary objects, so the store never expires abandoned ones */
-    /* exclusive=look: the user accepts our check of the key in place of UFS_GUARDS_ABSENT. */
+    /* Set by the parameter exclusive=look. If the store cannot refuse to replace an object (UFS_GUARDS_ABSENT), the
+     * user accepts that we check that the key is free just before we write. */
     UFS_MAY_CHECK_FIRST = 1 << 15,
     UFS_GUARDS_DELETE = 1 << 16,
     UFS_GUARDS_PARTS_ABSENT = 1 << 17, /* UFS_GUARDS_ABSENT is known to hold at COMPLETE, too */
@@ -228,6 +229,6 @@ bool ufs_guards_parts(const struct ufs *u, const struct ufs_identity *expect);
 /* Returns whether `to` can copy objects of `from` inside the store. */
 bool ufs_same_store(const struct ufs *to, const struct ufs *from);
 
-/* After UFS_WRITE_PROBE, returns a value for the parameter "conditions", or NULL. An attachment that keeps it saves
- * a request for each write. */
+/* After UFS_WRITE_PROBE, returns which conditional writes the store enforces, as a value for the parameter
+ * "conditions", or NULL. An attachment that stores this parameter saves a request for each write. */
 const char *ufs_conditions(const struct ufs *u);

@@ -53,7 +53,7 @@ static const struct bucket_code codes[] = {
     {"DirectoryIsNotEmpty", -ENOTEMPTY},
     {"DirectoryNotEmpty", -ENOTEMPTY},
     {"PathConflict", -ENOTDIR},
-    /* For example behind a firewall; we then upload the bytes instead of copying. */
+    /* Azure cannot read the source of a copy, for example behind a firewall. We then upload the bytes instead. */
     {"CannotVerifyCopySource", -EOPNOTSUPP},
     {"APINotImplemented", -EOPNOTSUPP}, /* from the emulator Azurite */
     {0},

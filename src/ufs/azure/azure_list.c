@@ -19,7 +19,8 @@ void azure_list_query(const struct bucket_job *j, struct buf *query)
     ufs_print_field(query, "prefix", j->key);
     ufs_print_field(query, "restype", "container");
     struct buf start cleanup(buf_fini) = {0};
-    /* Start before a final '/': "a/" may be the folder "a", and "a.txt" sorts between the two. */
+    /* When resuming after the key "a/", start at "a". Azure may store that directory as the folder "a", and "a.txt"
+     * sorts between the two. */
     if (j->after && !j->token)
         ufs_print(&start, "%.*s", (int)strlen(j->after) - (j->after[strlen(j->after) - 1] == '/'), j->after);
     ufs_print_field(query, "startFrom", ufs_string(&start));

@@ -12,7 +12,8 @@
 #define DEFAULT   "default:"
 #define USUAL_ACL "user::rwx,group::r-x,other::---" /* the default ACL of a folder: 0777 with the umask 0027 */
 
-/* The headers that set a blob's rights. Each refusal drops the first remaining one, but never the ACL. */
+/* The headers that set a blob's owner, group and ACL. If Azure refuses the request, we retry without the owner, and
+ * then without the group. The ACL is never left out. */
 static const char *const rights[] = {AZURE_OWNER, AZURE_GROUP, AZURE_ACL};
 
 void azure_rights_record(struct bucket_write *x)
@@ -22,7 +23,8 @@ void azure_rights_record(struct bucket_write *x)
         return;
     bucket_headers_add(&x->call.headers, AZURE_META AZURE_RIGHTS ": %s;%s;%s", bucket_headers_value(d, AZURE_OWNER),
                        bucket_headers_value(d, AZURE_GROUP), bucket_headers_value(d, AZURE_ACL));
-    /* Add the write's tag even if the metadata was full: a retry needs it. */
+    /* Add the write's tag even if the object's metadata had no space left for it. A retry needs it to recognize the
+     * blob as its own. */
     if (!*bucket_headers_value(d, BUCKET_META "cv-write"))
         bucket_headers_add(&x->call.headers, AZURE_META "cv_write: %016llx", (unsigned long long)x->w->tag);
 }

@@ -150,7 +150,8 @@ static void request_block_list(struct bucket_write *x)
     }
     ufs_print(&x->call.before, "</BlockList>");
     bucket_headers_add(&x->call.headers, "content-type: application/xml");
-    /* The commit names the encryption scope of the upload's blocks. */
+    /* The request that commits the blocks must name the encryption scope with which they were uploaded. The upload id
+     * carries it. */
     bucket_headers_set(&x->description, BUCKET_KMS_KEY, x->w->upload_id.p + ID_DIGITS + 1);
     add_description(x, false);
     azure_rights_record(x);

@@ -30,7 +30,8 @@ void bucket_stat(struct ufs *u, struct ufs_op *op, struct text key)
     struct bucket_job *j = bucket_job_new(op, root ? BUCKET_CHECK : BUCKET_STAT, key);
     if (root && bucket_wants_entries(j))
         j->kind = BUCKET_STAT_LIST;
-    /* For a past time, look for a key: a listed prefix would not prove that the directory existed then. */
+    /* When viewing a versioned bucket as of a past time, list recursively to find an object. A listed prefix alone
+     * would not prove that the directory existed then. */
     j->recursive = op->as_of_ns;
     if (!root && op->seek == UFS_SEEK_DIRECTORY)
         bucket_job_seek_directory(j);

@@ -70,7 +70,8 @@ struct bucket_code {
 
 struct bucket_dialect {
     size_t bytes; /* the size of the dialect's state */
-    /* Sets the place, the keys and the known properties of the service. b->name is the URI's authority. */
+    /* Sets the bucket's address, its credentials and the known properties of the service. b->name is the URI's
+     * authority. */
     int (*open)(struct ufs *u, struct bucket *b, char *message, size_t size);
 
     /* Fills j->url and j->headers, and signs the request. The method and the body are already in j->http. Errors:

@@ -161,8 +161,8 @@ static void use_generation_as_etag(struct bucket_job *j)
     j->http.weak_etag = false;
 }
 
-/* Returns whether the object was only appended to since op->version. That is a version of object_growth.h, or for a
- * frozen attachment the store's own version id. */
+/* Returns whether the object is an append blob that was at most appended to since op->version. That version is either
+ * ours for a growing object (object_growth.h) or, for a frozen attachment, the store's own version id. */
 static bool has_only_grown(const struct bucket_job *j)
 {
     struct ufs_entry now = {.identity.mtime_ns = j->http.mtime_ns};

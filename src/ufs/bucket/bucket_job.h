@@ -60,8 +60,8 @@ struct bucket_growth {
     char version[64]; /* the store's version id; "": it keeps no versions */
 };
 
-/* Gives an append blob a version of attachment/object_growth.h, if we can be sure that its existing bytes do not change
- * under that version. */
+/* Gives an Azure append blob a version that stays the same while the blob grows (attachment/object_growth.h). Does so
+ * only if we can be sure that the existing bytes do not change under that version. */
 struct bucket_job;
 void bucket_note_growth(const struct bucket_job *j, const struct bucket_growth *g, struct ufs_entry *e);
 

@@ -42,7 +42,8 @@ int bucket_page_add(struct bucket_page *p, const char *key, const struct ufs_ent
     return 0;
 }
 
-/* A symlink does not count as described, because its target still needs a request. */
+/* Gives the page's last entry its metadata from the listing. A symlink is left without, because its target needs a
+ * separate request anyway. */
 void bucket_page_describe(struct bucket_page *p, const struct bucket_headers *seen)
 {
     struct bucket_page_entry *e = &p->entries[p->count - 1];

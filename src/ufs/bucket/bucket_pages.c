@@ -129,8 +129,8 @@ static bool goes_back(const struct bucket_job *j)
 }
 
 /* Checks that the page's keys are in order. At the first sign of disorder, the listing of one directory restarts with
- * by_levels, which sorts in memory. It needs the order, since an object's name depends on its neighbours
- * (ufs_escape.h). */
+ * by_levels, which sorts in memory. That listing needs the order, since the object "a" gets an escaped name if a
+ * directory "a/" exists too (ufs_escape.h). */
 static int check_order(struct bucket_job *j)
 {
     struct bucket *b = bucket_of(j);

@@ -33,7 +33,8 @@ bool bucket_wants_entries(const struct bucket_job *j)
 
 unsigned bucket_page_keys(const struct bucket_job *j)
 {
-    /* The first keys may be deleted ones, so one key is not enough. */
+    /* To see whether a directory existed at a past time, request several keys: the first ones may not have existed
+     * then. */
     if (j->kind == BUCKET_STAT_LIST && j->op->as_of_ns)
         return j->token ? PAGE_KEYS : PAGE_KEYS / 50;
     return bucket_wants_entries(j) ? PAGE_KEYS : 1;
@@ -50,10 +51,10 @@ const char *bucket_request_version(const struct bucket_job *j)
     return version && !object_grows(text_of(version)) && !j->call && !bucket_is_listing(j) ? version : "";
 }
 
-/* Azure gives a blob a new version id for every write but an append ("Blob versioning" in its manual), so that id
- * serves as the version. Without one, and only with append_only, the creation time serves, although Azure promises
- * nothing about it. That time has whole seconds, so another blob with the same time may replace this one until that
- * second has ended. We use it only once the blob's last write or the response's date is later. */
+/* Chooses a version that identifies an append blob while it grows. Azure's version id suits, since every write but an
+ * append changes it ("Blob versioning" in its manual). Without that id, and only with the parameter append_only, we use
+ * the creation time, although Azure promises nothing about it. It has whole seconds, so a replacement within the same
+ * second would look alike. So we use it only once the blob's last write or the response's date is later. */
 void bucket_note_growth(const struct bucket_job *j, const struct bucket_growth *g, struct ufs_entry *e)
 {
     const uint64_t seen_ns = max(e->identity.mtime_ns, (uint64_t)j->http.date_s * NS_PER_S);

@@ -20,7 +20,8 @@
 #define WAYS            32u   /* the cache's associativity. When the table is half full, one set in 8,000 overflows */
 #define HOST_BYTES_EACH 4096u /* one entry for so many bytes of RAM: up to a 128th of the memory, or 32 MiB */
 
-/* The cached metadata of one version of an object. Each set has WAYS adjacent entries, and a new one evicts the oldest. */
+/* The cached metadata of one version of an object. The cache is set-associative: each set has WAYS adjacent entries,
+ * and a new entry evicts the oldest of its set. */
 struct bucket_time {
     uint64_t hash; /* 0: the entry is free */
     struct ufs_metadata metadata;

@@ -23,7 +23,7 @@ struct bucket_write {
     bool sends_condition;                  /* the request carries w->expect as a conditional header */
     bool tries_bare_etag;
     enum bucket_origin origin;
-    /* The dialect's state from one request to the next. */
+    /* The dialect (S3, Azure, Google or OSS) keeps here how far a write of several requests has got. */
     unsigned step;
     bool is_written; /* the object exists; further requests only follow up */
     struct buf token, names;

@@ -55,7 +55,8 @@ static bool is_set(const char *variable)
     return *keys_environment(variable);
 }
 
-/* Returns the given or the found value, or "". */
+/* Returns a store parameter's value as the user gave it, or else as it was found in this host's settings, or else
+ * "". */
 static const char *value_of(const struct search *s, const char *name)
 {
     for (unsigned i = 0; i < s->count + s->found->count; i++) {

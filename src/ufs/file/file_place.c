@@ -80,7 +80,8 @@ static void name_aside(const struct file_write *x, uint64_t number, char name[FI
     snprintf(name, FILE_NAME_BYTES, UFS_TEMPORARY "%" PRIx64 ".new", x->w->tag, number);
 }
 
-/* Takes the first free one of the tag's numbered names, so that a sweep need not list the directory. */
+/* Creates a temporary file under the first free name of a short series that follows from the write's tag. So a later
+ * cleanup can try those names without listing the directory. */
 int file_make_aside(struct file_write *x, int (*make)(struct file_write *x))
 {
     int r = -EEXIST;

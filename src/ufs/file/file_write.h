@@ -54,11 +54,12 @@ int file_sweep(int dir);
 
 /* Returns a descriptor of the path's parent directory, and sets *ret_name to the last component. */
 int file_open_parent(int root, char *path, bool make, const char **ret_name);
-/* Opens x->parent and checks the condition. FILE_DONE: an earlier run of this write has succeeded. */
+/* Opens the key's directory as x->parent, and checks that the key holds what the write expects. Returns FILE_DONE if an
+ * earlier run of this write has succeeded. */
 int file_check_key(struct file_write *x);
-/* Chooses x->aside, and calls make(), which must create that name in x->parent or return -EEXIST. */
+/* Chooses a temporary name, x->aside, and calls make(), which must create that name in x->parent or return -EEXIST. */
 int file_make_aside(struct file_write *x, int (*make)(struct file_write *x));
-/* Executes UFS_WRITE_SWEEP. */
+/* Executes UFS_WRITE_SWEEP: deletes the temporary files that interrupted writes with this tag have left. */
 int file_sweep_aside(struct file_write *x);
 /* Opens x->fd as a new, hidden file. */
 int file_open_aside(struct file_write *x);

@@ -22,7 +22,8 @@ int google_written(struct bucket_write *x, int result);
 
 /* Appends "/b/BUCKET/o/KEY". */
 void google_print_object(struct buf *path, const char *bucket, const char *key);
-/* Returns the generation number to send in a condition. An ETag that is no such number gives one that no object has. */
+/* Returns the object's generation (Google's version number) for a conditional request. If the ETag is not such a
+ * number, returns one that no object has, so the condition fails. */
 const char *google_generation(const char *etag);
 
 struct ufs_entry google_entry(const json_t *object);

@@ -25,7 +25,8 @@
 #define NUMBER_DIGITS 5
 #define COMPOSE_MAX   32u
 
-/* The values of x->step. Lower values count the Composes or pages that are done. */
+/* The phases of a write of several requests, in x->step. Lower values of x->step count the Compose requests, or the
+ * pages of a listing, that are done. */
 enum { MUST_REWRITE = 1 << 19, FIND_LEFTOVERS = 1 << 20, DELETE_LEFTOVER };
 
 struct protection {

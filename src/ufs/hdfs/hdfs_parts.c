@@ -83,7 +83,8 @@ void hdfs_parts_list(struct hdfs_write *x)
 
 static void on_joined(struct hdfs_job *j, int r)
 {
-    /* Saved: the write fails with it unless the first part turns out to have grown. */
+    /* Save the result of joining the parts, and check again. The write fails with that result unless the first part has
+     * grown, which shows that the join has happened. */
     hdfs_keep(hdfs_write_of(j), r < 0 ? r : -CV_UFS_FAILED);
     hdfs_parts_join(hdfs_write_of(j));
 }

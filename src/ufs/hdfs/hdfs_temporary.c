@@ -76,7 +76,8 @@ static void ignore_cancel(struct ufs_op *op)
 {
 }
 
-/* Gives a failed write a short time of its own, since its deadline may have passed, or it was cancelled. */
+/* Gives a failed write a new, short deadline for deleting its temporary file. Its own deadline may have passed, or it
+ * was cancelled. */
 static void allow_delete(struct hdfs_write *x)
 {
     x->op->deadline_ns = clock_ns() + DELETE_MS * NS_PER_MS;
@@ -132,7 +133,8 @@ static void on_listed(struct hdfs_job *j, int r)
     hdfs_next(j, r == -ENOENT || r == -ENOTDIR ? 0 : r);
 }
 
-/* Lists one batch, from the place of the tag's names on. So a large directory costs no more than a small one. */
+/* Deletes the temporary files that writes with this tag have left. It lists one batch of the directory, starting at
+ * their common prefix, so a large directory costs no more than a small one. */
 void hdfs_temporary_sweep(struct hdfs_write *x)
 {
     hdfs_argument(&x->job, "startafter", UFS_TEMPORARY, x->w->tag);

@@ -66,7 +66,8 @@ void hdfs_parts_list_uploads(struct hdfs_write *x);
 
 void hdfs_temporary_name(struct hdfs_write *x);
 void hdfs_temporary_sweep(struct hdfs_write *x);
-/* Deletes x->litter, and then ends the write with this result. It is the job's before_end. */
+/* Deletes the file that the write would leave behind (x->litter), and then ends the write with this result. It serves
+ * as the callback web_job.before_end. */
 void hdfs_temporary_delete(struct web_job *web, int result);
 
 void hdfs_stat_previous(struct hdfs_write *x);
@@ -75,7 +76,8 @@ void hdfs_inherit_xattrs(struct hdfs_write *x);
 void hdfs_inherit_acl(struct hdfs_write *x);
 void hdfs_inherit_replication(struct hdfs_write *x);
 
-/* The stages that reset a directory for ufs_write.replaces. */
+/* These steps of a MKDIR with ufs_write.replaces make an existing directory like a new one: they remove its "user."
+ * attributes and reset its ACL. */
 void hdfs_reset_xattrs(struct hdfs_write *x);
 void hdfs_reset_acl(struct hdfs_write *x);
 

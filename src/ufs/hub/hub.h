@@ -82,7 +82,8 @@ void hub_get(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs
 void hub_forget_links(struct hub *h);
 
 /* --- hub_names.c */
-/* Checks the store. With one repository, the ETag of op->entry becomes the commit of the revision. */
+/* Checks that the Hub is reachable and accepts us. If the attachment is one repository, the ETag of op->entry becomes
+ * the commit that its revision points to. */
 void hub_check(struct ufs *u, struct ufs_op *op);
 void hub_stat(struct ufs *u, struct ufs_op *op, struct text key);
 void hub_read_level(struct ufs *u, struct ufs_op *op, struct ufs_level *l);

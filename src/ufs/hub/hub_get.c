@@ -170,7 +170,8 @@ static void get_key(struct hub_job *j)
         j->range.left ? get_content(j) : web_job_end(&j->web, 0);
 }
 
-/* For a ref, the expected ETag is the commit, which is also the file's content. So that read needs no request. */
+/* Reads a file of the Hub. A file below refs/ (a branch or tag) contains just a commit id, which is also its expected
+ * ETag. So that read needs no request. */
 void hub_get(struct ufs *u, struct ufs_op *op, struct text key, const struct ufs_identity *id, uint64_t offset,
              uint64_t n)
 {

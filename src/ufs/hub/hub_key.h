@@ -20,8 +20,8 @@
 #define HUB_RECORDS_FOLDER  ".records"
 #define HUB_RECORD_REFS     "refs"
 #define HUB_RECORD_ALL_REFS "refs+prs"
-/* The name of the record that says why the attachment may not read the repository's files. It is empty if they are
- * readable. */
+/* The name of a generated file below .records that says why the attachment may not read the repository's files. The
+ * file is empty if they are readable. */
 #define HUB_RECORD_DENIAL "denial"
 
 struct hub_repository {

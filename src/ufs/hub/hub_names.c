@@ -10,7 +10,8 @@
 #include "attachment/attachment_commit.h"
 
 #define PAGES_MAX 10000 /* the most pages of one directory; only a server whose pages repeat has more */
-/* The least number of pages of a commit's recursive listing that a lookup waits for; see follow_tree(). */
+/* A lookup advances a commit's recursive listing by at least this many pages, before it lists only its own directory
+ * instead (follow_tree()). */
 #define RUN_MIN 4u
 #define RUN_MAX 16u
 #define NO_HUB  "the answer is not that of a Hub: check the parameter endpoint"

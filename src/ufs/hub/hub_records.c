@@ -43,7 +43,8 @@ static void drop_largest(json_t *record)
     json_object_del(record, largest);
 }
 
-/* Builds a record's file content from the API's response. Removes the list of files, which the gateway makes itself.
+/* Builds the content of a file below .records, which holds a response of the Hub's API for gateways. Removes the list
+ * of files, which the gateway makes itself.
  * Errors: -CV_BAD_MESSAGE; -ENOMEM. */
 static int take_response(const struct hub_job *j, struct buf *ret)
 {

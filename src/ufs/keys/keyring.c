@@ -238,7 +238,8 @@ void keyring_news(struct keyring *k)
     list_append_all(&waiting, &k->waiting);
     while (!list_empty(&waiting)) {
         struct keyring_waiter *w = list_entry(waiting.next, struct keyring_waiter, link);
-        /* Ask again: the owner may have checked before this request was refused. */
+        /* This request was refused after we last asked the owner of the ufs for newer credentials. If none came, ask
+         * again. */
         bool late = !k->u->next && !w->requested;
         keyring_leave(w);
         w->transient = false;

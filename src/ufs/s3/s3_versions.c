@@ -93,8 +93,8 @@ static int take_element(void *arg, const struct xml_end *e)
     return 0;
 }
 
-/* Returns whether a later entry supersedes the first one of its key. Some services give all delete markers before or
- * after all versions. */
+/* Returns whether an entry further down a listing of versions is newer than the first entry of the same key. That can
+ * happen because some services list all delete markers before or after all versions. */
 static bool replaces(const struct bucket_page_entry *later, const struct bucket_page_entry *first)
 {
     return later->entry.type != first->entry.type && !first->latest &&
