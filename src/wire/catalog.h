@@ -29,8 +29,8 @@ enum catalog_single_use {
 
 #define ATTR_INLINE 4u /* a bit of ATTR_WRITTEN: the master has the content, even after its upload */
 
-/* A page carries the inline content of the aligned range of this many ids around the requested inode, and of further
- * inodes if it fits. */
+/* A page of the catalog carries the content of the small files that the master stores itself (inline). It does so for
+ * the aligned range of this many inode ids around the requested one, and for further inodes if it fits. */
 #define CATALOG_INLINE_INODES 128u
 #define CATALOG_INLINE_BYTES  (512u << 10) /* the inline content of one page, which must fit into a message */
 
@@ -51,11 +51,12 @@ enum catalog_left_out {
 
 #define CATALOG_ATIME_SIZE 16u /* bytes of one pair of inode and time in NOTICE_CATALOG_ATIMES */
 
-/* A change recalls the catalog entries of this many inodes at once, so that the removal of a tree does not wait for a
- * recall of each file. */
+/* Before a file changes, the leader makes clients drop (recalls) their catalog entries for a group of this many inodes.
+ * So the removal of a tree does not wait for one recall per file. */
 #define CATALOG_GROUP_INODES 64u
 
-/* Returns the bit of an inode's group in catalog_page_response.recalled. */
+/* Returns the bit for this inode's group of CATALOG_GROUP_INODES ids in catalog_page_response.recalled, the set of
+ * groups whose entries clients had to drop. */
 static inline uint32_t catalog_group_bit(uint64_t inode)
 {
     return 1u << inode % CATALOG_PAGE_INODES / CATALOG_GROUP_INODES;
@@ -67,20 +68,22 @@ static inline uint32_t catalog_group_bit(uint64_t inode)
  * file may have been unlinked since. */
 #define OP_WAS_OPEN (1u << 13)
 
-/* op_head.flags of a walk: the walk gets no ordinary lease. If it ends at a store's file, the response's target is a
- * catalog_state. */
+/* op_head.flags of a path lookup (walk) that makes or checks a ticket. It gets no ordinary lease. If the path is a
+ * store's file, the response's field `target` holds a catalog_state. */
 #define OP_FOR_TICKET (1u << 22)
 
 /* The versions of a path's directory and attachment. A ticket stays valid for every client that gets the same values.
  * No value is ever reused, not even by another leader. */
 struct catalog_state {
     uint64_t directory_state; /* changes whenever a file of the directory changes */
-    /* Also changes with the file's path, which a notice reports. 0: the session has no lease. */
+    /* The attachment's version. It also changes when the file's path does, and the leader then notifies the client. 0:
+     * the session has no lease. */
     uint64_t attachment_state;
     uint64_t now_ns, until_ns; /* by the leader's clock: the time now, and until when the path is fresh */
     uint64_t directory;        /* the directory's inode; 0: an older leader */
-    /* Uses in the last renew_ms before until_ns count towards the next listing, so the client renews its lease then.
-     * Not encoded. If 0, until_ns is earlier by that margin instead, so that a walk renews the names. */
+    /* The client renews its lease in the last renew_ms before until_ns. Uses in that time count when the leader decides
+     * whether to list the directory again. Not encoded. If 0, until_ns is earlier by that margin instead, so that the
+     * client looks the path up again in time. */
     uint32_t renew_ms;
 };
 

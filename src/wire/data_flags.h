@@ -18,7 +18,8 @@ enum block_request_flag {
      * page cache. */
     BLOCK_WATCHES = 128,
     BLOCK_GENERATIONS_WANTED = 256, /* open: also send the descriptor of the worker's table of generations */
-    /* Fill, with BLOCK_AHEAD: a speculative prefetch. -CV_NO_SPACE if the file would displace data in use. */
+    /* In block_fill, with BLOCK_AHEAD: a speculative prefetch. It fails with -CV_NO_SPACE if the file would displace
+     * data in use. */
     BLOCK_GUESS = 1 << 11,
     /* read, fill: a small random read. If the store is distant, the worker returns the requested bytes before it has
      * fetched their whole chunk. A fill then returns -EAGAIN, and the client sends block_read instead. */
@@ -29,7 +30,8 @@ enum block_request_flag {
     BLOCK_WANTS_SIZE = 1 << 13,
     BLOCK_FOLLOWS_MOVES = 1 << 14, /* open: the client checks the table of generations before each read */
     BLOCK_OPEN_AGAIN = 1 << 15,    /* open: the client has the block open, so this is no new use of it */
-    /* Read, fill: the client accepts -CV_STORE_WORKS while a long fetch makes progress, and retries. */
+    /* In block_read and block_fill: during a long fetch from the store, the worker may respond -CV_STORE_WORKS to show
+     * that the fetch makes progress. The client then retries. */
     BLOCK_PATIENT = 1 << 24,
 };
 
@@ -55,13 +57,15 @@ enum block_response_flag {
     BLOCK_CRC_UNITS = 1, /* read: the response has a CRC for each 64 KiB unit, instead of one for all data */
     BLOCK_SEGMENT = 2,   /* open: many blocks share the file */
     BLOCK_WHOLE = 4,     /* open: every byte of the block is readable */
-    /* read: no data. Many hosts read this block, so request it from the worker `home`, with BLOCK_HOST_COPY. */
+    /* In the response to block_read: the worker sends no data, because many hosts read this block. The client asks the
+     * worker on its own host (`home`) to fetch a copy, with BLOCK_HOST_COPY. */
     BLOCK_CROWDED = 8,
     /* Read: the worker did not wait for a store or another worker, so the latency measures this worker alone. */
     BLOCK_AT_HAND = 16,
 };
 
-/* block_keep's verdict: whether the worker of the client's host keeps a copy of another host's block. */
+/* The values that say whether the worker on a client's host keeps its own copy of a block from another host: never,
+ * only if many hosts read the block (BLOCK_CROWDED), or at once. */
 enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
 
 /* Before a worker fetches a clean block from the store, it queries this many peers, in the block's placement order. */
@@ -69,9 +73,9 @@ enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
 
 #define TWINS_MAX 4u /* the most files with the same content that an origin_response names */
 
-/* The verdicts of blocks_check. GIVEN_UP: the block was written under a grant of an earlier incarnation, which
- * cv-journal force-new-cluster has lost. The worker keeps the block, but reports it as damaged. SAVED: the file was
- * uploaded since, so the block may be evicted. */
+/* The leader's responses to a worker that asks whether its blocks are still needed (blocks_check). GIVEN_UP: the block
+ * was written before cv-journal force-new-cluster, which has lost the master's record of it. The worker keeps the
+ * block, but reports it as damaged. SAVED: the file was uploaded since, so the block may be evicted. */
 enum block_verdict { BLOCK_KEEP = 0, BLOCK_DROP = 1, BLOCK_GIVEN_UP = 2, BLOCK_SAVED = 3 };
 
 /* The flags of presence and block_state. OPEN: some chunks have no checksums yet, and get them when writing pauses.
@@ -85,6 +89,6 @@ enum block_state_flag {
     BLOCK_DAMAGED = 32,
 };
 
-/* A flag of block_fill, sent when a file is opened: only check the store's object. -EINPROGRESS: a distant store has
- * begun to send the object. */
+/* A flag of block_fill, sent when a file is opened: only check that the store still has the file's object. The response
+ * -EINPROGRESS means that a distant store has begun to send the object. */
 #define BLOCK_CHECK_ONLY (1u << 25)

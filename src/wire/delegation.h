@@ -10,7 +10,8 @@
 /* The kernel caches a mount's responses about a delegated directory for this long at most. */
 #define DELEGATION_SHOWN_MS 1000u
 
-/* A mount numbers the handles of a delegated file itself, from 0. The create returns number 0. */
+/* The number of handle ids for a file that a mount has created in a delegated directory. The mount assigns them itself,
+ * from 0. The create returns number 0. */
 #define DELEGATION_HANDLES 64u
 
 static inline uint64_t delegation_handle(uint64_t inode, unsigned number)

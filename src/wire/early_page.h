@@ -9,9 +9,11 @@
  */
 #pragma once
 
-/* readdir.flags, with READDIR_ATTR and from the start: an early page is acceptable. */
+/* readdir.flags, with READDIR_ATTR, for a directory's first page: the leader may respond before the store's listing has
+ * ended, so the page may lack some names. */
 #define READDIR_EARLY 0x400u
-/* The leader replaces READDIR_EARLY by this flag when it has imported EARLY_PAGE_NAMES, and runs the request again. */
+/* The leader replaces READDIR_EARLY by this flag when it has imported the directory's first EARLY_PAGE_NAMES entries
+ * from the store, and runs the request again. */
 #define READDIR_EARLY_IMPORTED 0x800u
 
 #define EARLY_PAGE_NAMES 1000u /* the names in an early page; GDAL reads this many at each open */

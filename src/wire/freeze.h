@@ -31,19 +31,21 @@ enum freeze_versions {
     FREEZE_HISTORY,  /* files have version ids, and listings show the bucket as of one time */
 };
 
-/* Sent with the change to FROZEN if some file has no version id; never stored. The freeze then counts as one without
- * versions, but the other files keep their ids. */
+/* Sent with the change to FROZEN if some file has no version id; never stored. The attachment is then frozen as
+ * FREEZE_NO_VERSIONS, but the other files keep their version ids. */
 #define FREEZE_VERSIONS_LACKING 3
-/* attr.flags, in a listing with tags: the freeze has versions, and this file has no version id. */
+/* attr.flags, in a listing with ETags: the attachment is frozen at specific object versions, but this file has no
+ * version id. */
 #define ATTR_LACKS_VERSION 0x01000000u
 
 #define FREEZE_DIGEST_BYTES 32
 
-/* A store reports whole seconds. So the time of a freeze may be the end of the current second, and cv freeze waits
- * before it lists. */
+/* A store reports its time in whole seconds. So an attachment may be frozen as of the end of the current second, and cv
+ * freeze waits this long for that moment to pass before it lists the bucket. */
 #define FREEZE_WAIT_S 1
 
-/* op_head.flags of attachment_list. Programs of 0.4 would resolve a store's URLs to a frozen attachment. So without this
- * flag, its URI has a scheme that no URL matches. */
+/* op_head.flags of attachment_list: the caller knows about frozen attachments. Programs of 0.4 do not, and would serve
+ * a store's URLs from the frozen state. So without this flag, such an attachment's URI gets a scheme that no URL
+ * matches. */
 #define OP_KNOWS_FROZEN      (1u << 24)
 #define FROZEN_SCHEME_PREFIX "frozen+"

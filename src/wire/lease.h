@@ -29,8 +29,8 @@ enum notice_kind {
     NOTICE_GIVE_BACK = 5,    /* a client waits for this delegation; inode 0: for all. The leader repeats the notice */
     NOTICE_CATALOG = 6,      /* like NOTICE_INODE, for an inode that catalogs may have */
     NOTICE_CATALOG_NAME = 7, /* like NOTICE_CATALOG, and the inode may have lost its name */
-    /* The client must drop the group of catalog entries that begins with `inode`; version: a bit for each of its
-     * inodes. */
+    /* The client must drop entries from its catalog. notice.inode is the first of 64 consecutive inodes, and
+     * notice.version has a bit for each of them. */
     NOTICE_CATALOG_RECALL = 8,
     NOTICE_CATALOG_ATIMES = 9, /* name: pairs of an inode and its new access time */
 };

@@ -32,8 +32,8 @@ enum op_flag {
 #define OPEN_EXEC 0x20u
 /* create.flags, with an empty name: the file has none until it is linked. O_TMPFILE without its O_DIRECTORY. */
 #define OPEN_UNNAMED 0x400000u
-/* open.flags, for CURVINE_ONE_STATE: the reader needs content that no writer overwrites. -CV_FILE_CHANGED: a writer may
- * still overwrite and was notified to stop, so retry. */
+/* open.flags, for CURVINE_ONE_STATE: the reader needs the file's content to stay as it is at the open. The open fails
+ * with -CV_FILE_CHANGED if a writer may still overwrite bytes. That writer was told to stop, so retry. */
 #define OPEN_ONE_STATE 0x10000000u
 /* rename.flags, in addition to those of renameat2(2): replace the target only if it has the given inode and version. */
 #define RENAME_IF_SAME 0x10000u
@@ -62,7 +62,8 @@ enum setattr_valid {
 /* attr.flags: A change of names is acknowledged only after the store has it. */
 #define ATTR_STORE_FIRST 0x08000000u
 
-/* The flags that only say how content is kept: INODE_HAS_EXTENTS, INODE_HAS_INLINE, INODE_DIRTY, INODE_LOCAL_ATTRS, INODE_COUNTED. */
+/* The bits of attr.flags that only say where a file's content is stored and whether it is saved: INODE_HAS_EXTENTS,
+ * INODE_HAS_INLINE, INODE_DIRTY, INODE_LOCAL_ATTRS, INODE_COUNTED. */
 #define ATTR_OF_CONTENT (2u | 4u | 16u | 128u | 256u)
 #define ATTR_WRITTEN    (2u | 4u | 16u) /* the inode has written blocks, inline content, or unsaved changes */
 
@@ -81,7 +82,8 @@ enum readdir_flag {
 enum compare_flag {
     COMPARE_TAKE = 1,  /* import the differences from the store */
     COMPARE_KNOWN = 2, /* compare only if the directory was listed before */
-    /* No request to the store: forget the directory's files that are not open. They count as gone; listed is 0. */
+    /* Send no request to the store. The leader only drops its metadata of the directory's files that are not open. The
+     * response counts them in `gone`, and its `listed` is 0. */
     COMPARE_FORGET = 4,
 };
 
@@ -99,7 +101,8 @@ enum layout_flag {
     LAYOUT_PREFETCH = 256, /* a reader may prefetch speculatively, with BLOCK_GUESS */
     LAYOUT_SHARED = 2,  /* another session may be writing too: sizes go to the master before a write is acknowledged */
     LAYOUT_COUNTED = 4, /* the master has counted the holes in the file's extents */
-    /* The file is too large for the cache. Readers keep no descriptor, since a worker frees nothing of an open file. */
+    /* The file is too large for the cache. Clients must not keep the descriptors of its cache files, because a worker
+     * cannot free the space of a cache file that is open. */
     LAYOUT_SPILLS = 1024,
 };
 

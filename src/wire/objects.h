@@ -3,31 +3,30 @@
  * on. */
 #pragma once
 
-/*
- * The extended attribute that describes a file or directory as an object: its *record* (object_record.h). It has the permissions of
- * user.*, but it is not listed. That of a file lapses when the content changes. A file without one shows the ETag of its store's object, if
- * it is saved. The first line of the value is the object's *tag*.
- */
+/* The extended attribute that describes a file or directory as an object: its *record* (object_record.h). It has the
+ * permissions of user.*, but it is not listed. A file's record becomes invalid when its content changes. A file without
+ * a record shows the ETag of its object in the store, once it is uploaded. The first line of the value is the object's
+ * *tag*. */
 #define OBJECT_XATTR "curvine.object"
 
-/* The tag of a directory that a gateway has made for the keys below it. */
+/* The first line of OBJECT_XATTR for a directory that a gateway has made only to hold the keys below it. */
 #define TAG_IMPLICIT "-"
-/* The tag of a directory for which another program has written the object "dir/". */
+/* The first line of OBJECT_XATTR for a directory for which another program has written the object "dir/". */
 #define TAG_MARKED "/"
 /* op_head.flags of an rmdir, beside enum op_flag: -CV_CONFLICT unless the directory has TAG_IMPLICIT. An older
  * master ignores it. */
 #define OP_IF_IMPLICIT (1u << 28)
-/* op_head.flags of an unlink_same: -CV_CONFLICT if the file is open. With this flag or OP_IF_IMPLICIT, the removal of a
- * directory that has a quota or a key also gives -CV_CONFLICT. */
+/* op_head.flags of an unlink_same: fail with -CV_CONFLICT if the file is open. With this flag or OP_IF_IMPLICIT, so
+ * does the removal of a directory that has a quota, or to which an access key is confined. */
 #define OP_IF_UNUSED (1u << 30)
 
-/* readdir.flags: fetch no times for subdirectories. With READDIR_TAGS, the tags are those of OBJECT_XATTR. */
+/* readdir.flags, for gateways: do not fetch the times of subdirectories from the store. With READDIR_TAGS, an entry's
+ * ETag is the first line of its OBJECT_XATTR. */
 #define READDIR_OBJECTS 0x100u
 
-/*
- * A directory that is made under this name is *staged*, and so is everything that is made below it. Staged inodes get no key in a
- * store, and never go to the trash. A rename or a publish takes a regular file out. Nothing else leaves, and nothing enters: -EXDEV.
- */
+/* A directory that is made under this name is *staged*, and so is everything that is made below it. Staged inodes get
+ * no key in a store, and never go to the trash. A rename or a publish may move a regular file out of it. Moving
+ * anything else out, or anything in, fails with -EXDEV. */
 #define STAGING_NAME ".curvine-uploads"
 #define ATTR_STAGED  0x100000u /* attr.flags: INODE_STAGED */
 

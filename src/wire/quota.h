@@ -15,11 +15,11 @@ enum quota_flag {
 
 #define QUOTA_LIMIT_MAX (1ull << 62)
 
-/* A client may use this fraction of the free space without a request. That bounds how far each of several writers can
- * exceed a limit. */
+/* A client may use one part in this many of a quota's free space without asking the leader. That bounds how far each of
+ * several writers can exceed a limit. */
 #define QUOTA_SHARE 16
 
-/* The headroom of a quota and of all quotas above it. */
+/* How many more bytes and files fit under a quota and under all quotas of the directories above it. */
 struct quota_headroom {
     uint64_t bytes, files;
 };

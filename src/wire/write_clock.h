@@ -28,7 +28,8 @@ static inline uint64_t write_clock_at(const struct write_clock *c, uint64_t ns)
     return (c->clock + passed - passed / 100) ?: UINT64_MAX;
 }
 
-/* Returns whether the write has expired. A value that is far ahead was meant for another process's clock. */
+/* Returns whether a write with this expiry time has expired by the worker's clock. An expiry more than a day ahead
+ * counts as expired too, since it was computed for the clock of another worker process. */
 static inline bool write_clock_has_passed(uint64_t clock, uint64_t expires)
 {
     return expires && expires - clock > 24 * 3600 * NS_PER_S;

@@ -22,7 +22,8 @@ enum writeback_task_flag {
     WRITEBACK_CHECK = 2, /* the task is no longer wanted: only check whether it has happened, and abort the upload */
     WRITEBACK_OVERWRITE = 4, /* replace whatever the key holds */
     WRITEBACK_INLINE = 8,
-    /* The file still grows: send whole parts, do not complete, and report WRITEBACK_FAILED. */
+    /* The file is still being written. The worker uploads only whole parts, leaves the multipart upload open, and
+     * reports WRITEBACK_FAILED. */
     WRITEBACK_EARLY = 1 << 16,
     WRITEBACK_IF_MISSING = 16, /* if the key already has the expected object, the task counts as done */
     WRITEBACK_MAY_MOVE = 32, /* the previous object has the content, and its key is not needed: a store may rename it */
@@ -61,12 +62,12 @@ enum writeback_wait_flag {
 };
 
 enum writeback_requester {
-    REQUESTER_WAITS,   /* the writer waits only for the uploads of other files */
+    REQUESTER_WAITS,   /* a writer that needs cache space waits only for the uploads of other files */
     REQUESTER_WILLING, /* an upload of the writer's own file would free space for it */
-    /* The upload of the writer's own file may begin: the writer has committed all writes, and needs a new grant for
-     * more. */
+    /* The cache is full, and the writer's own open file may be uploaded now to free space. The writer has committed all
+     * its writes, and needs a new grant from the leader to write more. */
     REQUESTER_IDLE,
-    REQUESTER_MOVES, /* like REQUESTER_IDLE, but the writer waits for the move of its block */
+    REQUESTER_MOVES, /* like REQUESTER_IDLE, but the writer waits for its block to move to another worker */
 };
 
 enum writeback_outlook {
@@ -76,7 +77,7 @@ enum writeback_outlook {
     OUTLOOK_OTHERS,    /* uploads of other files will free space */
     OUTLOOK_THIS_FILE, /* the upload of this file will free space */
     OUTLOOK_SPILLED,   /* the upload of this file has freed space */
-    OUTLOOK_MOVE,      /* the refused block can move to another worker */
+    OUTLOOK_MOVE,      /* the block that a full worker has refused can move to another worker */
     OUTLOOK_MOVED,
 };
 
@@ -90,7 +91,8 @@ enum writeback_command {
     /* Retry `inode`, and replace another program's object, or upload although a write has failed. */
     WRITEBACK_RETRY_OVERWRITE,
     WRITEBACK_FLUSH, /* somebody waits for all finalized files, so delay none of them */
-    /* Like WRITEBACK_FLUSH for one path: logs elsewhere keep their delay. inode: a log at that path, or 0. */
+    /* Like WRITEBACK_FLUSH, but for one path: files elsewhere that are appended to like logs keep their upload delay.
+     * inode: such a file at that path, or 0. */
     WRITEBACK_FLUSH_PART,
 };
 
