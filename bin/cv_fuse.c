@@ -111,8 +111,8 @@ static int join_masters(const struct option_list *masters, struct buf *out)
     return r < 0 ? r : buf_append(out, "", 1);
 }
 
-/* Puts the key file's path into the environment. A later process that commits a dead mount's last changes then finds
- * the same key: by the environment, or beside the configuration. */
+/* Puts the key file's path into the environment. If the mount dies, a later process commits its last changes, and needs
+ * the same key. It finds the key through the environment, or beside the configuration file. */
 static int name_key_file(const struct daemon *d)
 {
     const char *named = config_options(daemon_config(d), cluster)->key_file;
@@ -411,11 +411,9 @@ static struct serving serving_by(int link_fd)
                             .link = {.fd = link_fd, .healthy = loops_are_running, .lock = PTHREAD_MUTEX_INITIALIZER}};
 }
 
-/*
- * The main function of the daemon that the supervisor starts. A terminal or a service manager may signal both
- * processes. The first signal still stops the daemon, since a blocked signal is kept even if it is ignored. A second
- * one is for the supervisor to act on.
- */
+/* The main function of the daemon that the supervisor starts. A terminal or a service manager may signal both
+ * processes, so the daemon ignores SIGTERM and SIGINT. The first signal still stops the daemon, since a blocked signal
+ * stays pending even if it is ignored. Only the supervisor acts on a second signal. */
 static int child_main(int argc, char **argv)
 {
     struct serving s = serving_by(SUPERVISOR_LINK_FD);
