@@ -144,8 +144,8 @@ static void on_user_reported(struct client_master_call *m, int result)
     free(m);
 }
 
-/* Sends an empty message of changes, from which the leader learns which user may continue the session after a
- * restart. */
+/* Sends MSG changes without any change. The leader learns our user from it, and lets that user continue the session
+ * after this process has restarted. */
 static void report_user(struct curvine *cv)
 {
     const struct msg_changes none = {.head = {.uid = geteuid(), .gid = getegid()}, .session = cv->session};
@@ -344,7 +344,8 @@ static int listen_here(void *arg)
     return 0;
 }
 
-/* Sets the listener for notices. The renewal that requests leases is sent before any request of the caller. */
+/* Sets the listener for notices. The session renewal that requests leases is sent before any later request of the
+ * caller. */
 void client_listen(struct curvine *cv, struct client_listener *l)
 {
     while (loop_call(cv->loop, listen_here, &(struct listen_call){cv, l}) == -EAGAIN)

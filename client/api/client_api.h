@@ -40,8 +40,8 @@ void client_resume_init(struct curvine *cv);
 void client_resume_continue(struct curvine *cv); /* call when a leader was found */
 void client_resume_note_session(struct curvine *cv);
 
-/* Handles a request that the previous daemon had completed, and that the kernel repeats. The call's record has the
- * result, so the call is changed to fetch only the missing attributes. Any thread. */
+/* Handles a request that the mount's previous daemon had completed, and that the kernel repeats. call->record has the
+ * saved result, so the call is changed to fetch only the attributes that the record lacks. Any thread. */
 void client_repeat(struct client_call *call);
 
 /* client_replay.c, on the loop. */
@@ -61,8 +61,8 @@ void client_notices_lost(struct curvine *cv); /* the connection or the session i
 /* client_learn.c, on the loop: caches the call's decoded response. Returns for how many ms the caller may use it. */
 uint32_t client_learn(const struct client_call *call, int result);
 
-/* Start or cancel any request (client_request.c). may_end: done() may run inside the call, or on any thread.
- * client_request_cancel() has the conditions of client_cancel_here(). */
+/* Start or cancel any request (client_request.c). may_end: done() may run inside the call, or on any thread. Call
+ * client_request_cancel() on the loop, and with the same lock as client_cancel_here(). */
 void client_request_start(struct curvine *cv, struct curvine_request *q, bool may_end);
 int client_request_cancel(void *request);
 

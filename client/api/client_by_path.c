@@ -169,8 +169,8 @@ static void hand_over(struct path_call *p)
     path_end(p, 0);
 }
 
-/* Ends an open after its trial read of one byte. Only a replaced object counts; the first real read reports other
- * errors. */
+/* Ends an open after its trial read of one byte. The open fails only if the object was replaced in the store. Other
+ * errors are left for the first real read. */
 static void on_first_byte(struct path_call *p, int result)
 {
     result == -CV_STALE_IDENTITY ? close_with(p, result) : hand_over(p);
@@ -320,8 +320,9 @@ static bool read_by_ticket(struct path_call *p, const struct curvine_ticket *tic
     return true;
 }
 
-/* Continues a GET after the lookup that also fetched its directory's state. The state is used only if one request
- * resolved the whole path; a path with a symlink or ".." takes several. */
+/* Continues a GET after the lookup that also fetched the version of the file's directory (struct catalog_state), from
+ * which tickets are renewed. That version is used only if one request resolved the whole path; a path with a symlink or
+ * ".." takes several. */
 static void found_with_state(struct path_call *p, int result)
 {
     const struct curvine_request *q = p->request;
@@ -376,8 +377,8 @@ static void get_by_ticket(struct loop_job *job)
     find_file(p, directory ? found_with_state : file_found);
 }
 
-/* Serves a GET by ticket on the calling thread. The usual case needs no loop: both tickets are valid, and no renewal is
- * due. */
+/* Serves a GET by ticket on the calling thread. The usual case needs no event loop: the tickets of the file and of its
+ * directory are valid, and not due for renewal. */
 static bool get_by_ticket_here(struct path_call *p)
 {
     const struct curvine_request *q = p->request;

@@ -109,7 +109,8 @@ static void send_changes(struct client_delegation *c)
     client_master_call(c->cv, &c->call, MSG_changes, false, true, msg_changes_desc(), &m, UINT64_MAX, on_report_done);
 }
 
-/* Sends the log or sets the timer, as needed. Call after every event. */
+/* Sends the leader the logged changes of delegated directories, or sets the timer for sending them later. Call after
+ * every event. */
 static void advance(struct client_delegation *c)
 {
     struct curvine *cv = c->cv;
@@ -194,8 +195,8 @@ static bool take_call(struct client_call *call)
                                    .response = &c->response,
                                    .note = call->record && call->once ? &call->record->logged : NULL};
     enum delegation_verdict verdict = DELEGATION_PASS;
-    /* The log's own messages and replays bypass the delegations. The log waits for a replay, so a replay must not
-     * wait for the log. */
+    /* MSG changes, which carries the delegations' log, and MSG replay, which resends provisional changes, bypass the
+     * delegations. Sending the log waits for a replay, so a replay must not wait for the log. */
     if (!call->passed && q.type != MSG_changes && q.type != MSG_replay) {
         verdict = delegation_handle_request(lock(c), &q);
         unlock(c);
@@ -247,8 +248,8 @@ static void on_reasserted(struct curvine *cv)
     on_recall(cv, 0);
 }
 
-/* Releases the calls that waited for the delegations' log, after that log was lost. A change or sync that had to
- * follow it fails. Other calls start again. */
+/* Releases the calls that waited for the log of delegated changes, after that log was lost. A change or sync that had
+ * to reach the leader after the logged changes fails. Other calls start again. */
 static void restart_waiting(struct client_delegation *c)
 {
     struct list calls = LIST_INIT(calls);

@@ -10,8 +10,8 @@
  * (client_resume.h). Errors: -ENOMEM. */
 int client_delegation_start(struct curvine *cv, struct change_log *log, bool claims);
 
-/* Waits until a majority has the log, and stops using it. No request may follow. If changes are left in the log,
- * curvine_close() leaves the session open, so that another process can send them. */
+/* Waits until a majority of masters has the logged changes, and stops using the log. No request may follow. If changes
+ * are left in the log, curvine_close() leaves the session open, so that another process can send them. */
 void client_delegation_stop(struct curvine *cv, uint32_t timeout_ms);
 
 /* delegation_lookup() and delegation_state(), from any thread. */

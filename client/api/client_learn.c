@@ -21,8 +21,8 @@ static bool learn_name(const struct client_call *call, const struct view_source 
     return client_view_put_name(client_view_of(call->cv), from, q->inode, name_of(call), child, good_ms);
 }
 
-/* Caches the entries of a page that is not the listing's last. In a long listing the kernel's entries may expire before
- * the program uses them. */
+/* Caches the entries of a directory page, unless it is the listing's last page. In a long listing, the kernel's copies
+ * of the entries may expire before the program uses them. */
 static void learn_page(const struct client_call *call, const struct view_source *from)
 {
     const struct curvine_request *q = call->request;
@@ -34,7 +34,8 @@ static void learn_page(const struct client_call *call, const struct view_source 
     }
 }
 
-/* Caches the names and attributes of a response. Returns false when a notice has overtaken the response. */
+/* Caches the names and attributes of a response. Returns false if the response is outdated, because the notice of a
+ * later change arrived before it. */
 static bool learn(const struct client_call *call, const struct view_source *from)
 {
     const struct curvine_request *q = call->request;

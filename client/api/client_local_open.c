@@ -61,7 +61,8 @@ struct client_local_open {
     _Atomic uint64_t opened_ns;
     _Atomic uint64_t opens; /* opens of objects, counted up to bound(client_catalog_opens) */
     uint64_t warned_ns;
-    /* The last open or lookup message that missed the catalog. The catalog's own requests use its caller's ids. */
+    /* The last open or lookup message that the catalog could not serve. The requests that fill and renew the catalog
+     * are sent with the user and group ids of that message. */
     struct buf requester;
     struct page_fetch fetches[FETCHES];
     struct permit permits[PERMITS];
@@ -266,8 +267,8 @@ bool client_local_open_pass(struct curvine *cv, const struct curvine_caller *cal
 
 /* ---- singles ---- */
 
-/* Encodes a lookup or open again, with `use` saying which single it wants. The caller's thread has encoded the
- * message, but only the loop knows what to request. Errors: -ENOMEM. */
+/* Encodes a lookup or open again, with `use` saying for which files the response should bring a catalog entry. The
+ * caller's thread has encoded the message, but only the loop knows what to request. Errors: -ENOMEM. */
 static int set_single_use(struct client_call *call, enum catalog_single_use use)
 {
     const struct wire_desc *desc = message_desc(call->lead.type);
@@ -295,8 +296,8 @@ static bool may_lead_to_open(const struct client_local_open *o, const struct cli
            (msg_lookup_decode(call->lead.body.p, call->lead.body.n, &m) == 0 && m.head.flags & OP_WANTS_FILE);
 }
 
-/* Adds a request for the file's catalog entry to a call. An entry of a writable attachment costs the file's next writer
- * a recall, so only a reader of many objects takes one. */
+/* Adds a request for the file's catalog entry to a call. In a writable attachment, the file's next writer has to wait
+ * until the leader has recalled that entry. So only a client that has opened many objects requests entries there. */
 static void request_single(struct client_local_open *o, struct client_call *call)
 {
     if (!may_request(o))
@@ -461,8 +462,8 @@ bool client_local_open_learn(const struct client_call *call, const struct rpc_fr
     return has_single && call->lead.type == MSG_open;
 }
 
-/* Opens the file from the catalog entry in the response. If a notice or the end of the lease has overtaken the entry,
- * the leader must give a handle. */
+/* Opens the file from the catalog entry in the response. If a notice or the end of the lease has already invalidated
+ * the entry, the open is sent again, and requests a handle from the leader. */
 int client_local_open_finish(struct client_call *call)
 {
     struct client_local_find found;

@@ -19,9 +19,11 @@
 #define POLL_MIN_NS 50000ull
 #define POLL_MAX_NS (100 * NS_PER_MS)
 #define PATIENCE_MS 1000
-/* The longest wait for the listener is one lease, since the leader does not wait longer. */
+/* How long the acknowledgement of a notice waits at most for the listener to invalidate cached pages. It is one lease,
+ * since the leader does not wait longer for the acknowledgement. */
 #define PATIENCE_PAGES_MS 3000
-/* The longest wait for a recall; by then the leader has counted us as silent. */
+/* How long the acknowledgement of a notice waits at most for recalled files to get their handles. By then the leader
+ * has stopped waiting for us. */
 #define PATIENCE_RECALL_MS LEASE_TERM_MS
 
 static void acknowledge(struct curvine *cv, uint64_t stamp)
@@ -168,8 +170,8 @@ static void become_holder(struct curvine *cv, uint64_t holder)
     }
     if (!cv->notices.missed && !cv->notices.listener)
         return;
-    /* Acknowledge the holder id itself: it is the sequence number at which our notices begin, and earlier changes
-     * wait for that. */
+    /* Acknowledge `holder`, our id as a lease holder, as if it were a notice. That id is the sequence number at which
+     * our notices begin, and earlier changes wait for its acknowledgement. */
     cv->notices.newer = (struct client_unacked_notices){.stamp = holder, .since_ns = clock_ns()};
     acknowledge_finished(&cv->notices.timer);
 }

@@ -139,8 +139,8 @@ static int64_t read_light(struct curvine_file *f, uint64_t offset, uint32_t leng
     return n;
 }
 
-/* Fills pieces that describe cached content in place. stamps NULL: the caller cannot check the bytes after reading
- * them. Errors: -EXDEV such a check is needed. */
+/* Fills `pieces` with the locations of cached content, without copying it. `stamps` lets the caller check after reading
+ * that the worker has not removed the bytes. Errors: -EXDEV that check is needed, but `stamps` is NULL. */
 static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
                            struct client_stamp *stamps, unsigned limit, unsigned *ret_count, void **ret_pin,
                            bool by_descriptor)

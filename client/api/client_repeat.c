@@ -15,8 +15,9 @@ static bool needs_attributes(enum curvine_op op)
            op != CURVINE_REMOVEXATTR;
 }
 
-/* Restores the open file of a repeated create or open. If the record has no handle, the create ran under a
- * delegation and has not ended, so it got the file's first handle. */
+/* Restores the open file of a create or open that the kernel repeats after a restart of the daemon. If the saved record
+ * has no handle, the create was served locally under a delegation and has not ended, so its handle is the first that
+ * the delegation gives out for the file. */
 static int reopen(struct client_call *call, const struct resume_change *record)
 {
     struct curvine_request *q = call->request;

@@ -126,7 +126,8 @@ void curvine_cancel(struct curvine *cv, struct curvine_request *q)
         return cancel_later(cv, q);
     if (!attach(&c, cv, q))
         return;
-    /* A done() on another thread may still be submitting q, and q's job must precede the cancellation. */
+    /* A done() on another thread may still be submitting q. Wait for it, so that the loop starts q before it runs the
+     * cancellation. */
     loop_call(cv->loop, await_endings, cv);
     loop_call(cv->loop, cancel_here, &c);
 }

@@ -110,8 +110,8 @@ static bool reserve_slot(struct curvine *cv, const struct resume_change *c)
     return true;
 }
 
-/* Restores the record of a predecessor's unfinished change. If it names a change number that the log has not
- * reached, that number is cleared now, because it will be given out again. */
+/* Restores the record of a change that the previous daemon has not finished. If the record has a change number that the
+ * log has not reached, that number is cleared now, because it will be given out again. */
 static int restore_change_here(void *arg)
 {
     const struct restore_args *t = arg;
@@ -147,8 +147,8 @@ static void call_leader(struct curvine *cv, uint16_t type, const void *message)
                     clock_ns() + RESPONSE_NS);
 }
 
-/* Sends the next request of resuming the session. The delegations' log goes first, so that the handles which it
- * opens count as the predecessor's. */
+/* Sends the next request for resuming the session. The log of delegated changes is sent first, so that the leader
+ * counts the handles which those changes open as the previous daemon's. */
 void client_resume_continue(struct curvine *cv)
 {
     struct client_resume *r = &cv->resume;
@@ -209,9 +209,9 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
         cv->session_ops->resumed(cv, result);
 }
 
-/* Connects to the leader, which releases the calls that restored files have queued. The delegations' log must have
- * started before this takeover. Otherwise it would number its changes from 1 again, and the leader would skip them
- * as repeats. */
+/* Connects to the leader. That lets the calls proceed which the restored files have queued. The log of delegated
+ * changes must have been started before we take the session over. Otherwise it would number its changes from 1 again,
+ * and the leader would skip them as repeats. */
 static int resume_here(void *arg)
 {
     struct curvine *cv = arg;

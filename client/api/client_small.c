@@ -30,9 +30,9 @@ struct client_small {
     _Atomic uint64_t recent[RECENT]; /* inodes that were read once; the second read caches them */
 };
 
-/* Fills *ret with what identifies the file's content, and returns whether the file may be cached. It may not if we
- * have changed it, since the master counts our overwrites only afterwards, or if it is writable and an older master
- * counts none. */
+/* Fills *ret with what identifies the file's content, and returns whether the file may be cached. A file that we have
+ * changed may not, since the master counts our overwrites only afterwards. Nor may a writable file if the master is too
+ * old to count overwrites. */
 static bool identify_content(const struct curvine_file *f, const struct curvine_request *q,
                              struct content_identity *ret)
 {

@@ -102,7 +102,8 @@ static struct text unwalked(const struct path_call *p)
     return (struct text){(const char *)done->p + at, (uint32_t)done->n - at};
 }
 
-/* Returns whether this step gets OP_WANTS_FILE. Only the step that finds the path's last name does. */
+/* Returns whether this request gets OP_WANTS_FILE, which says that the caller wants to read the name as a file. Only
+ * the request that finds the path's last name gets the flag. */
 static bool wants_file(const struct path_call *p, const struct curvine_request *step)
 {
     return p->head_flags & OP_WANTS_FILE && !p->walk.rest.n && !p->walk.wants_directory &&
@@ -181,8 +182,9 @@ static bool is_cached(struct path_call *p, struct curvine_request *q)
     return hit;
 }
 
-/* Steps over the next name of the path without a request, if a cached permission allows that. Above the key's
- * subtree, the name cache has nothing. The last name is never skipped, since it needs current attributes. */
+/* Steps over the next name of the path without a request, if a cached permission allows that. This serves an access key
+ * that is confined to a subtree: the name cache has none of the directories above that subtree. The last name is never
+ * skipped, since it needs current attributes. */
 static bool skip_passable_name(struct path_call *p)
 {
     const struct text left = unwalked(p), name = client_first_component(left);

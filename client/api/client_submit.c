@@ -21,7 +21,8 @@ static bool opens(const struct curvine_request *q)
     return q->op == CURVINE_OPEN || q->op == CURVINE_CREATE;
 }
 
-/* Takes the lease of a missing name from the response. An older master sends none. */
+/* Reads from a lookup's response for how long the name may be cached as missing. An older master does not say, and the
+ * session's lease time is used then. */
 static void take_absent(struct client_call *call, const struct rpc_frame *f)
 {
     struct msg_lookup_response a;
@@ -170,8 +171,9 @@ static struct client_call *prepare(struct curvine *cv, struct curvine_request *q
     call->job.run = on_submitted;
     call->on_response = take_response;
     call->opens = opens(q);
-    /* An open is a mutation only with O_TRUNC. A handle that nobody waits for any more is closed when its response
-     * comes. One whose response is lost with the connection ends with its session. */
+    /* An open counts as a mutation, which runs exactly once, only with O_TRUNC. Other opens may leave a surplus handle.
+     * If nobody waits for a response any more, its handle is closed when it comes. If a response is lost with the
+     * connection, its handle ends with the session. */
     call->once = call->op && call->op->mutation && (q->op != CURVINE_OPEN || q->flags & O_TRUNC);
     call->result = encode(call, q, head_flags, job);
     if (q->op == CURVINE_SETATTR && q->file && q->file->writes_lost)
@@ -210,8 +212,9 @@ enum client_light_way client_submit_light(struct curvine *cv, struct curvine_req
     return is_content(q) ? client_io_start_light(cv, q) : LIGHT_DECLINED;
 }
 
-/* Serves a request on a light file without the control loop. During a mount's open it keeps notices out until done()
- * has run. The mount counts the file as open only there, and an earlier notice would leave old pages in the kernel. */
+/* Serves a request on a light file without the control loop. During a mount's open, it delays notices of changes until
+ * done() has run. The mount counts the file as open only in done(), and would not drop the kernel's old pages for an
+ * earlier notice. */
 bool client_submit_anywhere(struct curvine *cv, struct curvine_request *q)
 {
     const bool excludes_notices = q->op == CURVINE_OPEN && cv->mount_point && !loop_is_here(cv->loop);

@@ -118,7 +118,8 @@ struct curvine_ticket client_ticket_of_object(struct curvine *cv, const struct r
     return encode_ticket(cv, salt, &t);
 }
 
-/* Returns the lease with this state, or else the oldest lease. */
+/* Returns the path lease for this version of an attachment (catalog_state.attachment_state), or else the oldest
+ * lease. */
 static struct client_path_lease *lease_for(struct curvine *cv, uint64_t state)
 {
     struct client_path_lease *oldest = cv->path_leases;
@@ -162,9 +163,10 @@ static uint64_t left_ns(const struct curvine *cv, const struct client_path_lease
     return d->until_ns - min(l->leader_ns + (now_ns - l->requested_ns), d->until_ns);
 }
 
-/* Checks a file's ticket against its directory's. Another process may have made that ticket from a directory state
- * whose notices have not reached us yet. They arrive before the next state that the leader sends us. Until then, our
- * catalog must not fill tickets of that state. */
+/* Checks a file's ticket against its directory's ticket. Another process may have made the directory's ticket after
+ * changes whose notices have not reached us yet. Those notices arrive before the next directory version (struct
+ * catalog_state) that the leader sends us. Until then, our catalog may be outdated, and must not fill tickets for that
+ * version of the directory. */
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
                                         struct curvine_ticket *directory, uint64_t salt,
                                         struct catalog_state *ret_state)
@@ -200,8 +202,8 @@ bool client_ticket_renews_early(struct curvine *cv, const struct catalog_state *
     return true;
 }
 
-/* Returns whether a ticket is valid. with_margin: it must also outlast the margins in which the directory's ticket and
- * the lease are renewed. */
+/* Returns whether a ticket is valid. with_margin: also require that neither the directory's ticket nor the lease is so
+ * near its end that it is due for renewal. */
 static bool is_valid(struct curvine *cv, const struct curvine_ticket *ticket, const struct curvine_ticket *directory,
                      uint64_t salt, bool with_margin)
 {

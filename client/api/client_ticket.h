@@ -13,10 +13,12 @@
 #include "wire/catalog.h"
 #include "wire/message.h"
 
-/* The salt for a caller, and for a path up to its last slash. */
+/* Returns a hash of the caller and of the path up to its last slash. A ticket is valid only with the hash (salt) that
+ * it was made with. */
 uint64_t client_ticket_salt(const struct curvine_caller *c, const char *path);
 
-/* The salt for a ticket that identifies an object by its ETag, wherever the object is. */
+/* Returns the hash (salt) that binds a ticket to a user and to an object's size and ETag, whatever the object's
+ * path. */
 uint64_t client_ticket_salt_of_etag(uint32_t uid, uint64_t size, struct text etag);
 bool client_ticket_is_empty(const struct curvine_ticket *ticket);
 
@@ -37,9 +39,9 @@ enum ticket_verdict {
 enum ticket_verdict client_ticket_judge(struct curvine *cv, const struct curvine_ticket *ticket,
                                         struct curvine_ticket *directory, uint64_t salt,
                                         struct catalog_state *ret_state);
-/* Returns whether to renew a directory's ticket before it expires, which is true a few times near its end. The
- * renewal reports the ticket's uses, and brings the longer validity that a new listing allows. s: from
- * client_ticket_judge(). */
+/* Returns whether to renew a directory's ticket before it expires, which is true a few times near its end. The renewal
+ * tells the leader how often the ticket was used. If the leader has listed the directory again, it also extends the
+ * ticket. s: from client_ticket_judge(). */
 bool client_ticket_renews_early(struct curvine *cv, const struct catalog_state *s);
 /* Return whether a ticket is valid, and whether it is due: not valid, or near the end of the directory's ticket or of
  * the lease. directory may be NULL. */
@@ -47,7 +49,7 @@ bool client_ticket_is_valid(struct curvine *cv, const struct curvine_ticket *tic
                             const struct curvine_ticket *directory, uint64_t salt);
 bool client_ticket_is_due(struct curvine *cv, const struct curvine_ticket *ticket,
                           const struct curvine_ticket *directory, uint64_t salt);
-/* Returns the uses that reads have counted since the last call. */
+/* Returns how many reads were counted in a directory's ticket since the last call. */
 uint32_t client_ticket_take_uses(struct curvine_ticket *directory);
 /* Returns a directory's new ticket, from the leased state `s` in the response to a request that was sent at
  * requested_ns. */

@@ -49,8 +49,8 @@ static void put_state(struct fill *f, const struct rec_catalog_path_state *e)
     if (sample->directory && s.attachment_state)
         *sample->directory =
             client_ticket_of_directory(cv, sample->directory, &s, call_of(&f->call.q)->sent_ns, sample->salt);
-    /* Without a directory's ticket, fill the file's ticket only if its name is fresh now. Nothing else would check
-     * the name's age later. */
+    /* Without a directory's ticket, fill the file's ticket only if the leader's listing of its name has not expired. No
+     * later read would check the age of that listing. */
     const bool is_fresh = s.until_ns > s.now_ns;
     if (e->object.inode && (sample->directory || is_fresh))
         *sample->ticket = client_ticket_of_object(cv, &e->object, sample->salt, s.directory_state);
@@ -73,8 +73,9 @@ static void end_fill(struct fill *f, int result)
     path_end(p, p->cancelled ? -CV_CANCELLED : result);
 }
 
-/* Fills the tickets from the response. An error is dropped, since the reads report their own. Only a reader of URLs
- * gets it, so that it learns of an outage and does not wait again. */
+/* Fills the tickets from the response. An error is dropped, since the reads report their own. Only a caller of
+ * curvine_urls_fill_tickets() gets the error, so that it learns of an outage and does not wait for the cluster
+ * again. */
 static void on_response(struct client_master_call *m, int result)
 {
     struct fill *f = container_of(m, struct fill, call);
@@ -87,8 +88,8 @@ static void on_response(struct client_master_call *m, int result)
     end_fill(f, is_by_etag(f) ? result : 0);
 }
 
-/* Adds a path to the request if its ticket needs filling or renewal. A path with a directory's ticket is skipped
- * without the name cache, since only leases make that ticket valid. */
+/* Adds a path to the request if its ticket needs filling or renewal. A directory's ticket is valid only under the
+ * leases of the name cache. So if the client has no name cache, a path that comes with such a ticket is skipped. */
 static void request_if_due(struct fill *f, uint32_t place, const char *path, struct buf *list)
 {
     struct curvine *cv = f->p->cv;

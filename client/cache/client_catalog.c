@@ -106,10 +106,10 @@ void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const str
     pthread_mutex_unlock(&c->lock);
 }
 
-/* Returns whether to fetch a page again before the usual number of misses. A page may lack a few recently found or
- * changed files, whose misses would take many epochs of training to reach that number. So the page is fetched at
- * once when such a file is read again. Each early fetch doubles the misses needed for the next, since the file may
- * never be in a page. */
+/* Returns whether to fetch a catalog page again before the usual number of lookups has missed it. A page may lack a few
+ * recently found or changed files. A training job reads each file once an epoch, so those files would take many epochs
+ * to cause that many misses. So the page is fetched at once when such a file is read again. Each early fetch doubles
+ * the misses needed for the next, since the file may never be in a page. */
 static bool fetches_early(struct page *p, uint64_t inode)
 {
     const uint32_t price = 1u << p->hurry.doublings;
@@ -156,8 +156,8 @@ void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t fla
 
 /* ---- serving ---- */
 
-/* Counts a use of a name, and returns until when it is fresh. Sets renewal.wanted a few times before the name
- * expires, and after enough misses. */
+/* Counts a use of a name, and returns when the name expires. Requests a renewal of the catalog (renewal.wanted) a few
+ * times shortly before that, and after enough lookups have found expired names. */
 static uint64_t use_name(struct client_catalog *c, const struct entry *e, uint64_t inode, uint64_t now_ns)
 {
     struct directory *parent = directory_of(c, e->parent), *d = e->is_directory ? directory_of(c, inode) : parent;

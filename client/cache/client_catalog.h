@@ -41,8 +41,8 @@ bool client_catalog_serve(struct client_catalog *c, struct curvine_request *q, u
                           bool *ret_renew);
 /* Finds a file's entry by inode, for an open. It does not matter whether the name is still fresh. */
 bool client_catalog_find(struct client_catalog *c, uint64_t inode, uint64_t now_ns, struct catalog_file *ret);
-/* Appends to *ret the OBJECT_XATTR that came with the file's single, or nothing if the file has none. It is served
- * only once. False: it is not known. */
+/* Appends to *ret the object's metadata (OBJECT_XATTR) that came with the file's catalog entry, or nothing if the file
+ * has none. The catalog gives it out only once. False: the catalog does not know the metadata. */
 bool client_catalog_take_record(struct client_catalog *c, uint64_t inode, struct buf *ret);
 /* Applies a NOTICE_CATALOG. True: a page had the entry, which is now in *ret. */
 bool client_catalog_notice(struct client_catalog *c, const struct rec_notice *n, struct catalog_file *ret);
@@ -52,8 +52,9 @@ void client_catalog_put_atimes(struct client_catalog *c, const struct rec_notice
 /* Counts a miss for this inode, for which the leader gave these attr.flags. Returns 1: fetch its page; 0: do not;
  * -ENOSPC the catalog is full. */
 int client_catalog_missed(struct client_catalog *c, uint64_t inode, uint32_t flags, uint64_t now_ns);
-/* Notes that the file was opened, if is_open, and that it has lost ATTR_UNCHECKED, if `flags` says so. Call it after
- * each miss, even if no page can be fetched now. */
+/* Notes that the file was opened, if is_open. If `flags` lacks ATTR_UNCHECKED, which limits a name to opening the file,
+ * the entry loses that flag too. Call it whenever the catalog could not serve a request, even if no page can be fetched
+ * now. */
 void client_catalog_learn(struct client_catalog *c, uint64_t inode, uint32_t flags, bool is_open);
 void client_catalog_put_page(struct client_catalog *c, uint64_t inode, const struct msg_catalog_page_response *a,
                              uint64_t requested_ns);

@@ -20,7 +20,8 @@
 
 #define ID_BITS  48 /* no leader gives larger ids */
 #define OUTDATED 4096u
-/* Misses before a request is worth sending; the number doubles after each request that gained less. */
+/* How many lookups must miss the catalog before a request to fill it is sent. The number doubles after each request
+ * that brought too little. */
 #define PATIENCE_MIN 16u
 #define PATIENCE_MAX 4096u
 
@@ -84,7 +85,8 @@ struct client_catalog {
         uint32_t requested, gained; /* directories that the running renewal requested, and that it made fresh */
         struct miss_backoff patience;
     } renewal;
-    /* By inode, in shared slots: the sequence number of the last notice, which may overtake a response. */
+    /* The sequence number of the last notice about an inode, in a table whose slots several inodes share. It shows that
+     * a response which arrives after the notice is outdated. */
     uint64_t outdated[OUTDATED];
 };
 
@@ -129,8 +131,8 @@ static inline void page_use(struct client_catalog *c, struct page *p, uint64_t n
     list_push_back(&c->by_use, &p->by_use);
 }
 
-/* Returns whether the entry is outdated, or has a stale ATTR_UNCHECKED. A file loses that flag permanently, and without
- * a notice. */
+/* Returns whether the entry is outdated, or still has ATTR_UNCHECKED although the leader's `flags` lack it. That flag
+ * limits a name to opening the file. A file loses it permanently, and without a notice. */
 static inline bool needs_update(const struct entry *e, uint32_t flags)
 {
     return e->outdated || (e->unchecked && !(flags & ATTR_UNCHECKED));

@@ -15,8 +15,8 @@
 
 #define KINDS_NEAR 8u
 #define KINDS_MAX  (4 * CATALOG_PAGE_INODES)
-/* How long a full catalog keeps an unused page. A page must outlast the names that the kernel has cached from it, or
- * a notice could not invalidate them. */
+/* How long a full catalog keeps an unused page. A page must outlast the names that the kernel has cached from it: a
+ * notice names only the inode, and the page tells us which name to invalidate. */
 #define IDLE_IF_FULL_NS (60 * NS_PER_S)
 #define IDLE_NS         (3600 * NS_PER_S)
 

@@ -21,7 +21,8 @@ struct client_listener {
     /* Called when the leader wants to know which directories our kernel still uses (MSG held_directories). Its
      * queries are numbered up to `stamp`. Must not block. NULL if no kernel holds our directories. */
     void (*queried)(struct client_listener *l, uint64_t stamp);
-    /* Invalidations are done up to this number; whoever made the change waits for that. */
+    /* For each queue, the number of the last finished invalidation. The client that made a change waits until our
+     * invalidation for it has finished. */
     _Atomic uint64_t finished[LISTEN_QUEUES];
 };
 

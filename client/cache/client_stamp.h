@@ -13,7 +13,8 @@
 
 #include "client/curvine.h"
 
-/* A block's generation at the start of a read. It may be checked until curvine_pieces_done() releases the data. */
+/* The value that a block's change counter (generation) had at the start of a read. If the worker has changed the
+ * counter since, the bytes are not to be trusted. It may be checked until curvine_pieces_done() releases the data. */
 struct client_stamp {
     const _Atomic uint32_t *word; /* the block's current generation; NULL: no worker can remove these bytes */
     uint32_t generation;

@@ -193,7 +193,8 @@ bool client_view_put_attr(struct client_view *v, const struct view_source *from,
 {
     pthread_mutex_lock(&v->lock);
     bool current = is_current(v, from, attr->inode);
-    /* A directory stays complete if this response extends its lease without a gap. */
+    /* `complete`: the cache has all names of this directory. That stays true if the old lease has not ended before this
+     * response extends it. */
     bool complete = is_complete(v, attr->inode, from->now_ns);
     if (current)
         v->inodes[attr->inode % v->inode_count] = (struct view_inode){

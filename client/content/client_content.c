@@ -231,7 +231,8 @@ static void missed_notices(struct curvine *cv)
         client_layout_set_missed(in, cv->notices.listener != NULL);
         client_layout_expire(in);
         client_overwrites_noticed(in);
-        /* Announce the next overwrite again, since readers may not have waited for us. */
+        /* Tell the master again before our next overwrite. We have missed notices, so readers may have opened the file
+         * since without waiting for us. */
         in->overwrites.ours = OVERWRITE_NO;
         if (in->layout.missed)
             client_layout_want(in, 0, UINT64_MAX);
@@ -253,8 +254,8 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
     if (n->kind == NOTICE_INODE && in) {
         in->layout.noticed_ns = now;
         client_overwrites_noticed(in);
-        /* Check the version again after the layout call in flight. Its response may be older than this notice, and
-         * refill the kernel's pages. */
+        /* Check the file's version again after the layout request in flight has ended. Its response may be older than
+         * this notice, so reads with that layout could put old data into the kernel's page cache. */
         if (in->layout.call && cv->notices.listener)
             client_layout_set_missed(in, true);
         client_layout_expire(in);
@@ -265,8 +266,8 @@ void client_content_notice(struct curvine *cv, const struct rec_notice *n)
     }
 }
 
-/* Invalidates what we and the kernel have cached of a writable file, once our lease has ended. Changes no longer
- * wait for us then. */
+/* Invalidates what we and the kernel have cached of a writable file, once our lease has ended. From then on, other
+ * clients' changes no longer wait until we have dropped our caches. */
 static void forget_unleased(struct client_inode *in, uint64_t now)
 {
     struct client_notices *s = &in->cv->notices;
@@ -279,8 +280,9 @@ static void forget_unleased(struct client_inode *in, uint64_t now)
         s->listener->changed(s->listener, &n);
 }
 
-/* Returns whether a writer may need the space of this file's blocks, so that we should close them. That includes an
- * idle file of a writable attachment: without a valid layout, we would not learn of the need. */
+/* Returns whether we should close this file's blocks, because a writer may need their disk space. That includes an idle
+ * file of a writable attachment whose layout has expired, since only a current layout would tell us that the space is
+ * needed. */
 static bool writer_may_need_space(const struct client_inode *in, uint64_t now)
 {
     const bool idle = now >= in->layout.until_ns && !in->layout.used && !in->layout.call;

@@ -45,7 +45,8 @@ bool client_light_read(struct client_io *io);
 
 /* Returns whether an object can be opened as a light file. Any thread. */
 bool client_light_suits(const struct curvine_attr *attr, const struct rec_layout *l);
-/* Returns a counter of changes; read it before checking that the object is current. */
+/* Returns a counter that shows client_light_open() whether the inode may have changed in between. Read it before
+ * checking that the object's catalog entry is current. */
 uint64_t client_light_stamp(const struct curvine *cv, uint64_t inode);
 /* Opens a light file. Takes *unsent_open if it succeeds. NULL: the object does not suit, something has changed since
  * client_light_stamp() returned `stamp`, or the inode has a client_inode. */

@@ -63,8 +63,9 @@ void client_light_content_free(struct curvine *cv, struct client_bytes *b)
     client_bytes_unref(b);
 }
 
-/* Returns whether a light file's lease lasts; a read-only file needs none. Only during the lease does a change wait
- * for the leader to recall the file from us, which makes it an ordinary one. */
+/* Returns whether a light file is still under our lease; a read-only file needs no lease. During the lease, another
+ * client's change waits until the leader has recalled the file, and we have made it an ordinary open file. After the
+ * lease, changes do not wait. */
 static bool is_leased(const struct client_light *l, uint64_t now_ns)
 {
     return l->object.layout.flags & LAYOUT_READ_ONLY || now_ns < l->file.cv->notices.until_ns;
@@ -72,7 +73,8 @@ static bool is_leased(const struct client_light *l, uint64_t now_ns)
 
 bool client_light_holds(const struct curvine_file *f)
 {
-    /* Check the lease first: a new lease begins only after the loop has made the light files ordinary ones. */
+    /* Check the lease before is_light. The loop turns all light files into ordinary ones before a new lease begins, so
+     * this order cannot pair a new lease with an old light file. */
     return is_leased(f->light, clock_ns()) && f->is_light;
 }
 

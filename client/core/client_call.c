@@ -34,8 +34,9 @@ static void on_master_call(struct curvine_request *q);
 
 /* ---- slots ------------------------------------------------------------------------------------------------------------ */
 
-/* Reserves the last of several slots for grants and commits. Other changes may wait for an upload that waits for our
- * writes, so they must not take all slots. */
+/* Returns whether the call may use this slot of the session; a slot carries one mutation at a time. The last of several
+ * slots is reserved for write grants and commits. Other changes may wait for an upload that waits for our writes, so
+ * they must not take all slots. */
 static bool may_use_slot(const struct client_call *call, uint32_t slot)
 {
     return slot == 0 || slot + 1 != call->cv->slot_count || call->lead.type == MSG_write_grant ||

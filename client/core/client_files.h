@@ -145,7 +145,8 @@ struct client_content {
 
     uint64_t gather_bytes; /* the memory of all buffers that gather writes */
 
-    /* Open files whose handle the leader lacks; reopen calls in flight; reassert calls in flight. */
+    /* Counts: open files whose handle the leader does not know; calls in flight that open a file anew; calls in flight
+     * that report existing handles to the leader (MSG reassert). */
     unsigned stale_files, reopens, reassertions;
     bool as_self;     /* the master lets us act only as our own user */
     bool report_done; /* once all handles are reasserted, notify the new leader that no more follow */

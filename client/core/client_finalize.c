@@ -7,7 +7,8 @@
 #include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
-/* The longest delay of a change, since the RELEASE may wait for space that a delayed removal would free. */
+/* How long a change waits at most for the finalization of a file that was closed before it. The wait must end: the
+ * file's RELEASE may itself wait for space that a delayed removal would free. */
 #define HOLD_MS 5000
 
 void client_finalize_change(struct curvine_file *f, bool writes)
@@ -70,9 +71,10 @@ struct curvine_file *client_finalize_next(const struct client_inode *in)
     return NULL;
 }
 
-/* In an attachment, a commit without f also finalizes, unless an open file has unfinished changes or lost writes. Such
- * a commit may carry times or holes that came after the finalization, and no close follows that would finalize
- * again. */
+/* Returns whether the next commit finalizes the file. f: the open file whose finalization is due, or NULL. In an
+ * attachment, a commit also finalizes if f is NULL, unless an open file has unfinished changes or lost writes. Such a
+ * commit may carry times or holes that came after the last finalization, and no close follows that would finalize the
+ * file again. */
 uint8_t client_finalize_of_commit(const struct client_inode *in, const struct curvine_file *f)
 {
     if (f)

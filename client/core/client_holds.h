@@ -79,8 +79,8 @@ void client_holds_sweep(struct client_holds *h);
  * files by itself. */
 void client_holds_forget(struct client_holds *h);
 
-/* Starts numbering calls above `order`, after a restart. The previous process may have got files by lower numbers,
- * and those are all closed now. */
+/* Makes our calls to this worker count on from `order`, after a restart of the daemon. The previous process may have
+ * got descriptors through calls with lower numbers, and those are all closed now. */
 static inline void client_holds_inherit(struct client_holds *h, uint64_t order)
 {
     h->order = h->lost = order;

@@ -31,16 +31,16 @@ struct client_extent {
     bool counted;    /* the next commit reports `holes` */
     bool unsettled;  /* the master knows that the block's replicas may differ */
     bool overwrites; /* the next grant must notify the master that the replicas will differ */
-    /* The next grant must bring a new epoch, since an old write of the same bytes may still reach the replica
-     * `late`. */
+    /* The block's next write grant must bring a new epoch, so that workers refuse writes of the old one. An old write
+     * of the same bytes may still reach the replica in the field `late`. */
     bool renews;
     bool failed;            /* a write has failed, and the master does not know yet that the replicas may differ */
     uint32_t holes, sent;   /* unallocated bytes below `valid`; the end of the data that was sent */
     uint32_t synced_length; /* bytes beyond this length were added since the last fsync */
     uint64_t version, epoch;
     uint64_t min_epoch; /* the version of the last write that is known to have been acknowledged */
-    /* Unsynced: the version of our first write since the last fsync began. syncing: that of the first earlier write
-     * that is not synced yet. 0: none. */
+    /* unsynced: the block's version at our first write since the last fsync began. syncing: its version at the first
+     * write from before that fsync that is not synced yet. 0: there is no such write. */
     uint64_t unsynced, syncing;
     uint64_t session; /* the session that got the grant */
     uint64_t avoid;   /* a replica that failed a write under this grant; 0: none */
@@ -161,8 +161,8 @@ struct client_overwrites {
     uint64_t requested_ns;     /* `reported` was true at this time or later */
     uint64_t noticed_ns;
     enum { OVERWRITE_NO, OVERWRITE_WANTED, OVERWRITE_REQUESTED, OVERWRITE_ALLOWED } ours;
-    /* The file was finalized under a delegation. Its layout then has no count of overwrites, but we still announce
-     * them to the master. */
+    /* The file was finalized under a delegation. Its layout then has no count of overwrites, but we still tell the
+     * master before we overwrite its bytes. */
     bool finalized;
     bool inlined; /* we have overwritten inline content, and not committed it */
 };
@@ -205,7 +205,8 @@ struct client_ahead {
     uint32_t guess_calls;         /* speculative prefetch calls in flight */
     bool guess_refused;
     uint64_t rest_earned; /* how many bytes of the rest of the file may be prefetched */
-    /* The prefetched range of the rest of the file; it wraps around at the file's end. */
+    /* The range that is prefetched while we fetch the unread rest of the file: its start and its length. It wraps
+     * around at the file's end. */
     uint64_t rest_first, rest_bytes;
 };
 
@@ -262,7 +263,8 @@ struct curvine_file {
     _Atomic bool random; /* CURVINE_ADVISE_RANDOM has turned read-ahead off */
     _Atomic uint64_t jumps;
     _Atomic uint64_t first_bytes; /* the size of the first read after the last jump */
-    /* A read of this size after a jump was only the start of a longer read; 0: not known. */
+    /* The size at which the kernel seems to split long reads: after a seek, a read of this size was only the first part
+     * of a longer one. 0: not known. */
     _Atomic uint64_t split_bytes;
     struct strides strides;
     uint64_t strides_end, strides_bytes; /* the end of the prefetched ranges of a strided reader; their total size */

@@ -172,7 +172,8 @@ struct client_notices {
     struct client_listener *listener;
     uint32_t checks;   /* open files whose version the leader has to confirm (layout.missed) */
     uint32_t recalled; /* files opened from the catalog that need a handle before we acknowledge their recall */
-    /* The number of the last invalidation of pages that a version check (`checks`) has queued at the listener. */
+    /* The number of the last invalidation of the kernel's pages that we queued at the listener because a check of a
+     * file's version had found a change. */
     uint64_t checks_work;
     struct client_unacked_notices older, newer;
     _Atomic uint64_t last_notice_ns; /* when the last notice came, or some were lost. Any thread */
@@ -280,7 +281,8 @@ struct curvine {
     bool opened_posted;
     uint64_t index_seen; /* highest log index a response depended on */
     uint64_t deleted_ns; /* when a file was last deleted or truncated through us; 0: never */
-    /* The first and the latest time in a series of grants that found no worker. */
+    /* When the master first and last refused a write grant because no worker could take the data, in the current series
+     * of refusals. */
     uint64_t refused_since_ns, refused_ns;
 
     struct client_content *content;     /* the state of open files and their data: client_files.h */

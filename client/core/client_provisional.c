@@ -32,8 +32,8 @@ static uint64_t record_bytes(const struct client_call *call)
     return call->lead.body.n + RECORD_BYTES;
 }
 
-/* Returns whether the log has space for the call. A change that finds no space waits for the journal, and its response
- * empties the log. */
+/* Returns whether the log of provisional changes has space for the call. If not, the call is sent as an ordinary
+ * change, which waits for the journal. Its response confirms the logged changes, and so empties the log. */
 static bool has_space(const struct client_provisional *p, const struct client_call *call)
 {
     return call->lead.body.n <= BODY_MAX && p->newest - p->done + p->requesting < bound(client_provisional) &&

@@ -33,8 +33,8 @@ struct text delegation_budgets_list(struct delegations *o)
     return (struct text){o->budget_list, n * (uint32_t)sizeof(uint64_t)};
 }
 
-/* Updates the budgets from the leader's response. Unreported use is counted for all quotas together, and until the log
- * is empty. So the count is never too low. */
+/* Updates the quota that delegated changes may still use, from the leader's response. What we have used without the
+ * leader knowing is one sum for all quotas, and is reset only when the log is empty. So that sum is never too low. */
 void delegation_budgets_take(struct delegations *o, struct text headrooms)
 {
     for (uint32_t at = 0; at + DELEGATION_HEADROOM_BYTES <= headrooms.n; at += DELEGATION_HEADROOM_BYTES) {

@@ -95,8 +95,8 @@ static enum delegation_verdict handle_for_inode(struct delegations *o, struct de
 
 /* ---- requests that the leader takes without a recall ---- */
 
-/* Logs the open handles of delegated files that are being reasserted, since the leader then needs their closing in
- * the log too. */
+/* Logs the open handles of delegated files that MSG reassert is about to report to the leader. Once the leader knows a
+ * handle, the log has to tell it of the close too. */
 static enum delegation_verdict note_handles(struct delegations *o, const struct msg_reassert *m)
 {
     rec_for_each (held_handle, h, &m->handles) {
@@ -126,8 +126,8 @@ static bool concerns_us(uint16_t type)
 #undef OP
 }
 
-/* Returns whether a request may overtake the log. Such a request changes nothing and is about one inode, so the leader
- * needs the log only up to the last give-back. */
+/* Returns whether a request may be sent before all logged changes have reached the leader. Such a request changes
+ * nothing and is about one inode. So it waits only for the log up to the last entry that gives a delegation back. */
 static bool may_overtake(uint16_t type, const union message *m)
 {
     return type == MSG_lookup || type == MSG_getattr || type == MSG_readdir || type == MSG_readlink ||

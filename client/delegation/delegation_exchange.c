@@ -104,8 +104,9 @@ static void give_back_unused(struct delegations *o, uint64_t now_ns)
     }
 }
 
-/* Gives a recalled tree back; root 0: all trees. The leader repeats its recalls. So we may ignore one that overtakes
- * the response that grants the delegation, or that the log may already satisfy. */
+/* Gives a recalled tree back; root 0: all trees. We ignore a recall that arrives before the response that grants the
+ * delegation, and one for a tree that an uncommitted entry of the log may already give back. That is safe, since the
+ * leader repeats its recalls. */
 void delegation_on_recall(struct delegations *o, uint64_t root)
 {
     if (!root)

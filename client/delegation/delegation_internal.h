@@ -173,7 +173,8 @@ bool delegation_may_access(const struct delegation_run *u, const struct delegati
  * has checked that it fits. */
 void delegation_log_request(struct delegation_run *u, struct rec_change chosen);
 void delegation_log_message(struct delegations *o, uint16_t type, const void *message, uint64_t time_ns);
-/* Records in the request that the next logged change is its own. */
+/* Saves the number of the next logged change in the request's record, so that a restarted daemon does not run the
+ * request twice. */
 void delegation_log_note(const struct delegation_run *u, uint64_t inode);
 
 /* Log a node's open handles, or the return of a tree to the leader. Both return false when the log is full: retry

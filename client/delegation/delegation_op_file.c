@@ -249,9 +249,10 @@ int delegation_op_write_turn(struct delegation_run *u, const struct msg_write_tu
     return DELEGATION_RESPOND(u, write_turn, .granted = m->want);
 }
 
-/* Grants only blocks that follow the file's last one. A second grant of a block needs a new epoch, or lets its
- * replicas differ, so the leader must give it. The workers are those that the leader offered last, which it does
- * three times a lease. Waiting for a newer offer would make the writer wait for the journal. */
+/* Grants the right to write new blocks at the end of a delegated file. A second grant of a block needs a new epoch, or
+ * lets its replicas differ, so only the leader gives that. The blocks go to the workers that the leader named last; it
+ * names them three times in each lease period. Waiting for a newer choice would make the writer wait for the
+ * journal. */
 int delegation_op_write_grant(struct delegation_run *u, const struct msg_write_grant *m)
 {
     struct delegations *o = u->o;

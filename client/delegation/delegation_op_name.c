@@ -283,7 +283,8 @@ int delegation_op_unlink(struct delegation_run *u, const struct msg_unlink *m)
     return remove_name(u, m->name, false);
 }
 
-/* Leaves a conditional unlink to the leader. Until it has the log, its versions may differ from ours. */
+/* Leaves a conditional unlink to the leader. The condition names a version of the file, and until the leader has our
+ * logged changes, its versions may differ from ours. */
 int delegation_op_unlink_same(struct delegation_run *u, const struct msg_unlink_same *m)
 {
     return DELEGATION_CANNOT;

@@ -71,10 +71,11 @@ static bool has_moved(const struct client_extent *e, const struct rec_extent *r)
     return false;
 }
 
-/* Returns whether another client has been granted our block since our grant. Its worker has then truncated the block
- * to the length that the master knew. A newer epoch does not prove that in a grant without `before`, or after our
- * session ended, which brings new epochs too. A move to a worker that we did not write to always counts, since that
- * worker has only what the master knew. */
+/* Returns whether another client has been granted our block since our grant, going by the master's extent r. The
+ * block's worker has then truncated it to the length that the master knew. A newer epoch usually shows that, with two
+ * exceptions: r comes from a grant that does not name the block's previous epoch (r->before), or our session has ended,
+ * which brings new epochs too. If the block has also moved to a worker that we did not write to, the result is true in
+ * any case, since that worker has only what the master knew. */
 bool client_extent_taken(const struct client_inode *in, const struct client_extent *e, const struct rec_extent *r,
                          bool granted)
 {

@@ -119,8 +119,8 @@ void client_overwrites_update(struct client_inode *in, const struct rec_layout *
     struct client_overwrites *o = &in->overwrites;
     o->reported = max((uint64_t)o->reported, l->overwrites);
     o->requested_ns = max(o->requested_ns, sent_ns);
-    /* The count is leased only if a change would bring us a notice. A leader sends notices only for the handles that
-     * it knows. */
+    /* The count of overwrites stays valid for a lease only if a change of the file would bring us a notice. A leader
+     * sends notices only for the handles that it knows. */
     if (sent_ns > o->noticed_ns && in->cv->notices.holder && !in->pending.reopening)
         o->until_ns = sent_ns + in->cv->lease_ms * NS_PER_MS;
 }
@@ -185,8 +185,8 @@ static void on_layout(struct client_master_call *m, int result)
         client_io_wake_error(&in->layout.waiting, result);
     else if (!alone || client_layout_ready(in, 0))
         client_io_wake(&in->layout.waiting);
-    /* If a notice has overtaken the response, expire the layout only now. The waiters have used it by then, so a
-     * busy writer cannot starve them. */
+    /* If the notice of a change arrived while the request was in flight, expire the layout, but only now. The waiting
+     * reads have used it by then, so a busy writer cannot starve them. */
     if (in->layout.noticed_ns >= sent_ns)
         client_layout_expire(in);
     if (result == 0 && in->layout.missed)

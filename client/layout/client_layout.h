@@ -49,7 +49,7 @@ struct client_extent *client_extent_from(const struct client_inode *in,
 bool client_extent_taken(const struct client_inode *in, const struct client_extent *e, const struct rec_extent *r,
                          bool granted);
 int client_extent_put(struct client_inode *in, const struct rec_extent *e, bool granted);
-/* Returns whether our requests for the block show that it already has written data. Only then can a worker that
+/* Returns whether our requests tell a worker that this block already has written data. Only then can a worker that
  * lacks the block detect that it has lost it. e may be NULL. */
 bool client_extent_shows_past(const struct client_inode *in, const struct client_extent *e);
 bool client_extent_has(const struct client_extent *e, uint64_t worker);
@@ -58,7 +58,8 @@ bool client_extent_reads_from(const struct client_extent *e, uint64_t worker);
 /* Under the lock: keeps only the replicas that the master still names, and adopts its `unsettled` flag. */
 void client_extent_narrow(struct client_extent *e, const struct rec_extent *r);
 void client_extents_drop(struct client_inode *in, const struct rec_layout *l, uint32_t first, uint32_t end);
-/* Drops the extents that are not newer than the store's version. */
+/* Drops the extents of written blocks that are not newer than the file's object in the store, which therefore has their
+ * data. */
 void client_extents_drop_saved(struct client_inode *in);
 uint32_t client_base_length(const struct client_inode *in, uint32_t block);
 /* Describes the block for a message to a worker. */

@@ -186,7 +186,8 @@ static void on_response(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_lock_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
-    /* Resend, since a newer report of all our locks has undone whatever the request did. */
+    /* Resend the request if we have since reported all our locks to the leader. That report has replaced the leader's
+     * list of our locks, and so has undone the request. */
     if (r->message.round != k->round)
         return send_request(r);
     if (result == 0 && a.outcome != LOCK_UNREPORTED)

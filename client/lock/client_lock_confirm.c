@@ -58,8 +58,8 @@ void client_locks_confirm_init(struct client_locks *k)
     loop_timer_init(&k->confirm.timer, poll_confirm);
 }
 
-/* Returns whether the leader may have a lock of ours on the inode. Queued requests count too: an unlock leaves our
- * copy first, and stays in the queue until the leader has responded. */
+/* Returns whether the leader may have a lock of ours on the inode. Queued requests count too: an unlock removes the
+ * lock from our local table at once, but stays in the queue until the leader has responded. */
 bool client_may_hold_lock(const struct curvine *cv, uint64_t inode)
 {
     return lock_table_first(&cv->locks->copy.table, inode) || link_table_find(&cv->locks->queue_heads, inode);

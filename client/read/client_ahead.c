@@ -315,8 +315,8 @@ void client_ahead_leave(struct curvine_file *f)
     f->reader_second = 0;
 }
 
-/* The readers of this second and the last share half of the cache. Only half, since the oldest chunks are dropped
- * first, even unread ones. */
+/* Returns how many bytes this reader may read ahead. The files that were read in the current or the previous second
+ * share half of the memory cache. Only half, since the oldest chunks are dropped first, even unread ones. */
 uint64_t client_ahead_share(struct curvine_file *f)
 {
     struct client_content *c = f->cv->content;
@@ -461,7 +461,8 @@ static void earn_rest(struct curvine_file *f)
     const uint64_t first = a->coverage.first;
     if (!(f->inode->layout.flags & LAYOUT_PREFETCH))
         return;
-    /* Start before the bytes that were read, since a model's layer has tensors on both sides of them. */
+    /* Start the prefetch before the range that was read: in the file of an ML model, the other tensors of the same
+     * layer lie on both sides of it. */
     if (!a->rest_bytes)
         a->rest_first = (first - min(first, a->coverage.bytes * REST_RATIO / 2)) / RANGE_BYTES * RANGE_BYTES;
     a->rest_earned = max(a->rest_earned, rest_earned(f));

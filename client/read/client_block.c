@@ -468,8 +468,8 @@ static bool all_read_in_sequence(const struct client_block *b)
     return true;
 }
 
-/* Wakes the waiting reads after a fill that has covered only some of them. The other reads get their attempt back, so
- * that they do not use up their retries. */
+/* Wakes the waiting reads after the worker has fetched the chunks of only some of them. For the other reads this
+ * attempt does not count, so that they do not use up their retries. */
 static void wake_for_next_fill(struct client_block *b)
 {
     list_for_each (e, &b->waiting) {

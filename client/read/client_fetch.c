@@ -177,8 +177,8 @@ static void next_owner(struct client_fetch *f, int error)
     loop_timer_start(f->cv->loop, &f->timer, min(clock_ns() + pause_ms * NS_PER_MS, f->deadline_ns));
 }
 
-/* Returns the client's state of the clean block that f fetches. NULL: the block is written, was freed, or its state of
- * the host copy is for another version. */
+/* Returns the client's state of the block that f fetches, if the block's content comes from a store. NULL: the block is
+ * a written one, its state was freed, or what we know of this host's copy is for another version of the block. */
 static struct client_block *block_of(const struct client_fetch *f)
 {
     struct client_block *b = client_block_find(f->inode, f->block.index);

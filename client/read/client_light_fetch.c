@@ -19,7 +19,8 @@
 #include "client/rpc/client_read_response.h"
 
 #define PROBE_EVERY 64u /* one inode in this many always sends block_keep, as a sample */
-/* After this many refusals for sampled inodes, the others skip block_keep; each kept copy cancels two refusals. */
+/* MSG block_keep asks this host's worker to keep a copy of a remote block. A fixed sample of the inodes always sends
+ * it. After this many refusals for those, the other inodes stop sending it. Each kept copy cancels two refusals. */
 #define REFUSALS_MIN 4u
 #define REFUSALS_MAX 5u
 #define SKIP_MS      10000 /* block_keep is skipped for this long after the last refusal */
@@ -46,8 +47,9 @@ static bool skips_home(const struct client_light_fetch *f)
     return !is_probe(f) && p->refusals >= REFUSALS_MIN && clock_ns() < p->refused_ns + SKIP_MS * NS_PER_MS;
 }
 
-/* Counts whether the worker keeps a host copy of a sampled inode. Threads may overwrite each other's counts. That only
- * shifts the moment at which other inodes begin or stop to skip block_keep. */
+/* Counts whether this host's worker has agreed to keep a copy of a remote block, for one of the sampled inodes that
+ * always request that (MSG block_keep). Threads may overwrite each other's counts. That only shifts the moment at which
+ * the other inodes stop or resume sending the request. */
 static void note_probe(const struct client_light_fetch *f, bool keeps)
 {
     struct client_probes *p = probes_of(f);
@@ -152,8 +154,9 @@ static void request_from_home(struct client_light_fetch *f)
     call(f, MSG_block_keep, &m, clock_ns() + CLIENT_COPY_REQUEST_MS * NS_PER_MS);
 }
 
-/* Starts the read on its data loop. Only one read of an open file sends block_keep, because the worker would count a
- * second one as a second use. Until its response, other reads only accept data that this host's worker already has. */
+/* Starts the read on its data loop. Only one read of an open file asks this host's worker to keep a copy (MSG
+ * block_keep), because the worker would count a second request as a second use of the block. Until its response, other
+ * reads only accept data that this worker already has. */
 static void on_arrived(struct loop_job *job)
 {
     struct client_light_fetch *f = container_of(job, struct client_light_fetch, route.job);

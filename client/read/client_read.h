@@ -93,8 +93,8 @@ void client_map_unref(struct client_map *m);
 
 #define CLIENT_COPY_REQUEST_MS 500
 
-/* Returns the verdict in a response to block_keep: the worker keeps a host copy now, only if the owner is crowded, or
- * not at all. An error counts as KEEP_NOT. Any thread. */
+/* Returns the verdict in a response to block_keep: this host's worker keeps a copy of the remote block now, only if
+ * many hosts read the block from its owner, or not at all. An error counts as KEEP_NOT. Any thread. */
 enum block_keep client_copy_verdict(struct client_worker *w, int result, const struct rpc_frame *f);
 struct client_worker *client_copy_worker(struct curvine *cv); /* the worker that keeps host copies; NULL: none */
 /* Asks this host's worker whether it keeps a host copy of the block. Call it before reading the block from another

@@ -83,8 +83,8 @@ static void replace(struct client_routes *s, const struct client_routes *with)
     free(old_links);
 }
 
-/* With many workers, each gets only one link, because a worker has to send authorization requests for every
- * connection. */
+/* Builds the table of connections (links) for reads that bypass the control loop. With many workers, each gets only one
+ * link, because a worker has to send authorization requests for every connection. */
 void client_routes_publish(struct curvine *cv)
 {
     struct client_content *c = cv->content;

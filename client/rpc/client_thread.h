@@ -22,7 +22,8 @@ struct client_thread {
 
 extern _Thread_local struct client_thread client_thread;
 
-/* Returns this thread's head_flags, with the greatest age of a listing that fresh_ms allows now. */
+/* Returns the flags for this thread's requests: client_thread.head_flags, plus how old a store's listing may be, as
+ * computed from client_thread.fresh_ms. */
 uint32_t client_thread_flags(void);
 
 /* How fresh the names must be that a job looks up by path, and how many it will look up. They are sent beside

@@ -24,8 +24,8 @@ struct change_log {
     _Atomic uint64_t head, tail; /* the ends of the ring, as byte counts that do not wrap */
     uint64_t capacity;
     _Atomic uint64_t last; /* number of the newest change; change_log_recover() corrects it */
-    /* Directories that the leader may count as delegated to us, and that the log does not give back; 0: a free
-     * entry. Entry 0 is the directory whose delegation is being requested. */
+    /* Directories that the leader may count as delegated to us, and for which no logged change returns the delegation;
+     * 0: a free entry. Entry 0 is the directory whose delegation is being requested. */
     _Atomic uint64_t roots[CHANGE_LOG_ROOTS];
     uint8_t bytes[];
 };

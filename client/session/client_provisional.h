@@ -14,7 +14,8 @@
 enum provisional_use {
     PROVISIONAL_NONE,  /* no new provisional changes; only those of the previous daemon are replayed */
     PROVISIONAL_FILES, /* changes are provisional, but closing a file waits until the journal has them */
-    /* The rename that names a new file waits for the journal, not its close. After a loss, all renames fail. */
+    /* For copies that are written under a temporary name. Closing a file does not wait for the journal; the rename to
+     * its final name does. Once a provisional change was lost, all renames fail. */
     PROVISIONAL_COPIES,
 };
 

@@ -44,7 +44,8 @@ int client_restore_locks(struct curvine *cv, struct curvine_file *(*file_of)(voi
  * CREATE. */
 void client_restore_change(struct curvine *cv, struct resume_change *record, bool opens);
 
-/* Continues the session after everything is restored. shown_ms: as in MSG session_resume. */
+/* Continues the session after everything is restored. shown_ms: for how long the kernel may still show what the
+ * previous daemon gave it. */
 void client_resume(struct curvine *cv, uint32_t shown_ms);
 bool client_is_resuming(const struct curvine *cv); /* true until a leader has responded. Any thread */
 

@@ -6,8 +6,9 @@
 
 #include "client/transport/client_transport.h"
 
-/* Maps a worker's table of generations. Other threads read the table at any time, so a new one is mapped at the old
- * address. fd -1: zeros. */
+/* Maps a worker's shared table of block generations: counters that the worker changes when a block that we read by
+ * descriptor is no longer to be trusted. Other threads read the table at any time, so a new one is mapped at the old
+ * address. fd -1: map zeros. */
 int client_generations_map(struct client_worker *w, int fd)
 {
     int how = (fd < 0 ? MAP_PRIVATE | MAP_ANONYMOUS : MAP_SHARED) | (w->generations ? MAP_FIXED : 0);

@@ -52,16 +52,16 @@ static void on_socket_state(struct rpc_client *c, int error, const struct msg_he
     }
 }
 
-/* Returns whether an idle connection has to stay open, because shared memory or the table of generations would end
- * with it. */
+/* Returns whether an idle connection has to stay open. The memory that we share with the worker, for writes and for its
+ * blocks' change counters, would end with it. */
 static bool shares_resources(void *worker)
 {
     const struct client_worker *w = worker;
     return w->shared || w->holds.order;
 }
 
-/* Opens a connection to a worker. Only the control loop's connection to a unix socket speaks for the session, and has
- * descriptors and shared memory. */
+/* Opens a connection to a worker. Of the connections to its unix socket, only the control loop's names our session, and
+ * so gets descriptors and shared memory. */
 static struct rpc_client *connect_to(struct loop *loop, struct client_worker *w, const char *address, bool local,
                                      bool is_link)
 {
@@ -108,7 +108,8 @@ struct rpc_client *client_connect(struct loop *loop, struct client_worker *w, co
     return connect_to(loop, w, address, local, false);
 }
 
-/* A ping needs no handling: both a response and the end of the connection end the silence. */
+/* Does nothing. A ping only serves to end a silent period of the connection, and both its response and a disconnect do
+ * that by themselves. */
 static void on_ping(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
 }

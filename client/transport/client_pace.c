@@ -43,7 +43,7 @@ static uint32_t cost_of(uint64_t ns, uint64_t bytes)
     return (uint32_t)min(ns / (bytes >> 10) + 1, (uint64_t)UINT32_MAX);
 }
 
-/* Returns the median cost of the other remote workers; 0: not known. */
+/* Returns the median read time of the other remote workers, in ns per KiB; 0: not known. */
 static uint32_t cost_of_others(const struct client_worker *w)
 {
     struct client_worker_map *m = client_worker_map_get(w->cv->content);
@@ -73,7 +73,8 @@ bool client_pace_is_overdue(struct client_worker *w, struct client_pace_mark mar
 {
     const uint64_t ns = clock_ns() - mark.sent_ns, delivered = w->pace.delivered - mark.delivered;
     const uint32_t cost = cost_of(ns, delivered + bytes + RESPONSE_BYTES);
-    /* A worker that has delivered nothing for long is overdue even if the others were never measured. */
+    /* If the worker has delivered nothing for long, the read is overdue even if we know no other worker's speed to
+     * compare with. */
     return is_slow(w, ns, cost) || (!delivered && ns >= FAILING_FOR_NS);
 }
 

@@ -68,8 +68,8 @@ void client_tasks_fini(struct curvine *cv)
     loop_group_free(take(cv->content->tasks.loops));
 }
 
-/* Returns whether a copy of this size is worth a task. With at most one data loop, little runs in parallel, so only
- * larger copies are. */
+/* Returns whether a memory copy of this size is worth handing to another thread. With at most one data loop, little
+ * runs in parallel, so only larger copies are. */
 bool client_task_pays(const struct curvine *cv, uint64_t bytes)
 {
     const bool small_host = !cv->content->tasks.chosen_loops && host_defaults()->client_data_loops == 1;

@@ -146,7 +146,8 @@ static void take_addresses(struct curvine *cv, const struct msg_workers_response
             client_links_close(w);
         if (!w || w->retired || set_address(&w->address, &w->tcp, r.address) < 0 ||
             set_address(&w->socket, &w->unix_socket, r.socket) < 0) {
-            /* Request the next map in full, so that it brings this address again. */
+            /* The address could not be stored. Request the next map of workers in full, and not only its changes, so
+             * that it brings this address again. */
             cv->content->map_has_digests = false;
             continue;
         }

@@ -54,8 +54,8 @@ static bool parse(struct text url, const char *endpoint, struct store_name *ret)
     return true;
 }
 
-/* Returns the form of the URL to compare with the attachment `a`. An attachment that the key may not see does not
- * reveal its endpoint. NULL: no memory. */
+/* Returns the form of the URL to compare with the attachment `a`. If our access key may not see the attachment, the
+ * leader reveals only a hidden form of its URL (url_hide()), so ours is hidden likewise. NULL: no memory. */
 static const struct store_name *form_for(struct parsed_url *u, const struct rec_attachment *a)
 {
     if (a->path.n)

@@ -86,7 +86,8 @@ static int fetch_list(struct curvine_urls *u)
     struct buf body cleanup(buf_fini) = {0};
     struct msg_attachment_list_response list;
     const uint64_t notices = u->notices;
-    /* Without OP_KNOWS_FROZEN, since programs of 0.4 read the saved list too. */
+    /* Do not set OP_KNOWS_FROZEN, so that no URL matches a frozen attachment. Programs of release 0.4 read the saved
+     * list too, and would resolve a store's URLs to such an attachment. */
     int r = request_list(u->cv, OP_WITH_HIDDEN, &body, &list);
     if (r < 0)
         return r;
@@ -122,8 +123,9 @@ static int refresh_list(struct curvine_urls *u, bool always)
     return r;
 }
 
-/* Wakes the thread that fetches the list, after a NOTICE_ALL. A notice without a sequence number only says that we
- * have reconnected, so no change waits for that fetch. */
+/* Wakes the thread that fetches the list of attachments, after a NOTICE_ALL. Returns the number of that fetch, for
+ * which the change behind the notice waits. A notice without a sequence number only says that we have reconnected, so
+ * nothing waits, and the result is 0. */
 static uint64_t on_notice(struct client_listener *l, const struct rec_notice *n)
 {
     struct curvine_urls *u = container_of(l, struct curvine_urls, listener);

@@ -177,8 +177,8 @@ static uint64_t salt_of(const struct curvine_object *o)
     return hash_bytes(hash_bytes(0, numbers, sizeof(numbers)), id->tags, strlen(id->tags));
 }
 
-/* Opens the object's file by its ticket. An earlier open has made that for the whole identity, or the leader has made
- * it for one of the ETags or generations. */
+/* Opens the object's file by its ticket. Either an earlier open has made the ticket, for all of o->identity, or the
+ * leader has made it, for one of the ETags or object generations in o->identity.tags. */
 static int open_by_ticket(void *object)
 {
     struct curvine_object *o = object;
@@ -208,7 +208,8 @@ static int check_ticket(void *object)
     return client_ticket_holds(o->file, o->ticket_version) ? 0 : -CV_STALE_IDENTITY;
 }
 
-/* Opens the object's file. The connector has queried the store, so a matching name is enough, however old it is. */
+/* Opens the object's file. The connector has got the object's identity from the store, so a file that matches it is
+ * good enough, however old the master's listing is. */
 static int open_file(struct curvine_object *o)
 {
     const struct client_thread before = client_thread;

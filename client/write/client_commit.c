@@ -86,7 +86,8 @@ static void take_commit(struct commit *c, const struct msg_write_commit_response
     in->layout.allocated_bytes = a->attr.blocks * 512;
     in->layout.fresh_bytes -= in->layout.reported_bytes;
     pthread_rwlock_unlock(&in->lock);
-    /* Advances only if no other client wrote in between. */
+    /* Our caches have all writes of others up to coherent_version. Advance it only if no other client wrote between
+     * that version and our commit. */
     in->coherent_version += in->coherent_version + 1 == a->attr.version;
     in->layout.version = a->attr.version;
     if (in->pending.reopening) /* a replayed response may show later changes of others */
@@ -194,7 +195,8 @@ static void announce_next_overwrite(struct client_inode *in, uint64_t handle)
 static void finalization_ended(struct commit *c, struct curvine_file *finalizer)
 {
     finalizer->finalization.reported = c->finalized;
-    /* Do this again, since a grant may have allowed an overwrite while the commit was in flight. */
+    /* Again make our next overwrite notify the master first, since a grant may have allowed overwrites while the commit
+     * was in flight. */
     announce_next_overwrite(c->in, c->handle);
 }
 
@@ -237,7 +239,8 @@ static void on_commit(struct client_master_call *m, int result)
     free(c);
     wake_committed(in, result, result < 0 && !later);
     if (result < 0 && later && !list_empty(&in->writer->barriers) && in->cv->state != CLIENT_CLOSING)
-        /* The next tick retries, since a barrier waits for the commit until its deadline. */
+        /* Make the next tick retry the commit, since a call that must follow our writes (a barrier) waits for it until
+         * its deadline. */
         in->writer->dirty_since_ns = 0;
     if (!later)
         client_pieces_send(in); /* a grant of a new epoch may have waited for this commit */

@@ -78,7 +78,8 @@ static void sync_finish(struct client_sync *y)
     for (uint32_t i = 0; !retried && i < in->layout.extent_count; i++) {
         struct client_extent *e = &in->layout.extents[i];
         e->syncing = 0;
-        /* After a loss, accept the length, so that the loss is reported only once. */
+        /* If the sync has failed for good, count the block's length as synced all the same, so that the loss is
+         * reported only once. */
         e->synced_length = all ? e->synced_length : e->valid;
     }
     in->writer->inherited &= !all;
@@ -102,7 +103,8 @@ static void retry_sync(struct sync_call *s, uint32_t pause_ms)
 {
     struct curvine *cv = s->sync->in->cv;
     client_map_refresh(cv);
-    /* An inherited file has no layout yet, which says whether replicas may be marked stale. */
+    /* A file inherited from the previous daemon has no layout yet. Fetch it, since it says whether failed replicas may
+     * be marked stale. */
     if (!s->sync->in->layout.lease_ms)
         client_layout_want(s->sync->in, 0, s->sync->deadline_ns);
     loop_timer_start(cv->loop, &s->timer, clock_ns() + pause_ms * NS_PER_MS);
@@ -165,8 +167,9 @@ static void sync_ended(struct client_sync *y)
         sync_finish(y);
 }
 
-/* Handles a worker's refusal that it has less data than the sync named. Returns true if the sync is repeated with a
- * fresh layout. That is done once for the same epochs. */
+/* Handles a worker that has refused a sync because it has less data than the sync named. Returns true if the sync is
+ * repeated with a fresh layout. It is not repeated if the worker has already refused a sync with the same block
+ * epochs. */
 static bool retry_with_fresh_layout(struct sync_call *s)
 {
     struct client_inode *in = s->sync->in;

@@ -224,8 +224,8 @@ static void start_deadline(struct client_inode *in)
     loop_timer_start(in->cv->loop, &first_buffer(g)->io.timer, first_buffer(g)->io.deadline_ns);
 }
 
-/* Sends the closed buffers behind the first one, each in one message. If memory runs out, a buffer waits until it is
- * the first. */
+/* Sends the write buffers that follow the first one and take no more data, each in one message. If memory runs out, a
+ * buffer is sent only when it has become the first. */
 static void send_followers(struct client_inode *in)
 {
     if (!in->layout.extent_count || client_block_bytes(in) < BUFFER_BYTES)
@@ -376,8 +376,9 @@ static struct client_worker *sharing_worker(struct client_inode *in, uint64_t st
     return w && w->shared ? w : NULL;
 }
 
-/* Finds memory for a new buffer. For a worker on this host that is a slot of shared memory, which saves a copy. If
- * no slot is free, a large write is not buffered: it would only wait for a slot in other memory. */
+/* Finds memory for a new write buffer. For a worker on this host that is a slot of shared memory, which saves a copy.
+ * If no slot is free, a large write is not buffered at all: it would be copied to private memory only to wait for a
+ * slot there. */
 static bool find_memory(struct client_inode *in, struct buffer *b, uint64_t end)
 {
     struct client_content *c = in->cv->content;
@@ -537,8 +538,8 @@ bool client_gather_takes(struct client_io *io, void (*taken)(struct client_io *i
         return true;
     }
     *f = fill;
-    /* Let the caller's thread copy the data after its response, if that cannot deadlock. The response may wait for
-     * the first buffer, so that buffer must not wait for this copy. */
+    /* Let the caller's thread copy the data into the buffer after it has got its response, if that cannot deadlock. The
+     * response may wait until the file's first buffer is sent, so that buffer must not wait for this copy. */
     if (io->caller_copies &&
         (in->writer->gather.count <= client_gather_depth(in) || !first_buffer(&in->writer->gather)->fills)) {
         io->fill = f;

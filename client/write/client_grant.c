@@ -7,8 +7,8 @@
 
 #define GRANT_AHEAD 4 /* the most blocks that a sequential writer requests at a time */
 
-/* Carries unsynced writes over to a new grant. If the grant directly follows our epoch, no block copy came in
- * between, so an fsync may name our writes by the new version. */
+/* Carries the record of unsynced writes over to a new grant. If the block still had our epoch just before this grant,
+ * it was not copied to another worker in between. So an fsync may refer to our writes by the grant's new version. */
 static void carry_unsynced(struct client_extent *e, const struct rec_extent *r)
 {
     if (!e || !r->before || r->before != e->epoch)
@@ -35,8 +35,8 @@ int client_grant_take(struct client_inode *in, const struct msg_write_grant_resp
         bool ours = old && old->ours && !client_extent_taken(in, old, &e, true);
         uint32_t written = ours ? old->valid : 0;
         uint64_t min_epoch = written ? old->min_epoch : 0;
-        /* A commit that this grant has overtaken may be repeated only if the block still has its committed length. A
-         * shorter block was truncated by another client. */
+        /* The master may have handled this grant before a commit that we sent earlier. That commit may be repeated only
+         * if the block still has its committed length. A shorter block was truncated by another client. */
         bool carried = ours && e.valid_length >= old->committed;
         if (r == 0)
             r = client_extent_put(in, &e, true);

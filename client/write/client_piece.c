@@ -54,7 +54,8 @@ static void piece_end(struct client_piece *p, int result);
  * retry. */
 static void fail_ungranted(struct client_inode *in, uint32_t first, uint32_t count, int result)
 {
-    /* End only one move of inline content: ending it may start the next, which requests its own grant. */
+    /* Fail only one of the pieces that move inline content to block 0. Failing it may start the next such move, which
+     * requests its own grant. */
     bool has_converted = false;
     for (bool again = true; again;) {
         again = false;
@@ -93,7 +94,8 @@ static void pause_ungranted(struct client_inode *in, uint32_t first, uint32_t co
 static bool awaits_uploads(struct client_piece *p)
 {
     p->full_ns = p->full_ns ?: clock_ns();
-    /* An allocation may wait too, but must not get its own file uploaded: that would release the allocated space. */
+    /* An fallocate may wait for uploads too, but must not cause its own file to be uploaded: that would release the
+     * space which it has allocated. */
     bool may_spill = p->io && (!p->how || p->how == BLOCK_PUNCH);
     return client_space_awaits_uploads(p->in, p->full_ns, may_spill) &&
            clock_ns() + 2 * PAUSE_MAX_MS * NS_PER_MS < p->deadline_ns;
@@ -128,7 +130,8 @@ static void on_grant(struct client_master_call *m, int result)
     if (in->overwrites.ours == OVERWRITE_REQUESTED)
         in->overwrites.ours = result == 0 ? OVERWRITE_ALLOWED : OVERWRITE_NO;
     struct client_extent *renewed = client_extent_find(in, in->pending.grant_first);
-    /* Cleared even if the epoch is the same, since an older master does not renew it. */
+    /* Our request for a new epoch counts as done even if the grant has the old one, since an older master gives no new
+     * epoch. */
     if (result == 0 && renewed && in->writer->grant_renews) {
         renewed->renews = false;
         renewed->late = 0;
@@ -353,9 +356,10 @@ static bool drops_failed_replicas(struct client_piece *p, const struct client_ex
     return client_replicas_mark_block(in, p->block, stale) == 0;
 }
 
-/* Resends a piece after -ETIME or -CV_STORE_WORKS. It keeps its grant, because a worker that fetches the block's old
- * content does so for that grant. The first -ETIME only gives us the worker's clock. A second one means that the
- * queue on a slow link is longer than a lease, so we slow down. */
+/* Resends a piece after -ETIME (it reached the worker too late) or -CV_STORE_WORKS. The piece keeps its grant, because
+ * a worker that fetches the block's old content does so for that grant. The first -ETIME may only mean that we did not
+ * know the worker's clock yet. A second one means that pieces queue on a slow link for longer than a lease, so we slow
+ * down. */
 static void send_again(struct client_piece *p)
 {
     struct client_inode *in = p->in;
@@ -601,7 +605,8 @@ static void send_piece(struct client_piece *p, struct client_extent *e)
     p->state = PIECE_SENT;
     p->early = client_stream_follows(p);
     p->stream_round = in->writer->gather.round;
-    /* After a new grant the block is empty, so the data is sent again before the sync. */
+    /* p->syncing: the piece's data was written, and only its sync remains. If a new grant has changed the epoch since,
+     * the block is empty, so the data is sent again before the sync. */
     p->syncing &= p->epoch == e->epoch;
     p->version = e->version;
     p->epoch = e->epoch;

@@ -155,8 +155,8 @@ static void reopen(struct curvine_file *f)
 
 /* ---- reasserting many handles at once ---- */
 
-/* Handles the master's result for one reasserted handle. After an error, the file is reasserted once more if `again`
- * is set, and else opened anew by itself. */
+/* Handles the master's result for one handle that we have reported to it (MSG reassert). After an error, the handle is
+ * reported once more if `again` is set. Otherwise the file gets a new handle, by a request of its own. */
 static void reasserted(struct curvine_file *f, int error, bool again)
 {
     f->reopening = false;
@@ -315,8 +315,9 @@ void client_reopen_one(struct curvine_file *f)
     if (f->stale || f->reopening || f->closing || (!f->handle && !f->register_ns))
         return;
     f->stale = true;
-    /* Request a new handle if the version under our writes is unchecked. The leader checks it only for a handle that
-     * it does not know, and this handle may be newer than the writes. */
+    /* Request a new handle if the leader has not yet checked the file version on which our uncommitted writes build.
+     * The leader checks that version only for a handle that it does not know, and it may know this one, which may be
+     * newer than the writes. */
     f->refused = !f->handle || f->inode->writer->base_unreported;
     f->inode->pending.reopening++;
     f->cv->content->stale_files++;
@@ -363,7 +364,9 @@ static uint64_t oldest_write_handle(const struct client_inode *in)
 
 static void mark_handles_stale(struct client_inode *in)
 {
-    /* Keep an earlier choice: a newer handle may come from this leader, which would not check it. */
+    /* Choose the handle with which the leader checks the file version under our uncommitted writes. Keep an earlier
+     * choice that is still unchecked: a newer handle may come from this leader, which checks only handles that it does
+     * not know. */
     if (!in->writer->base_unreported)
         in->writer->base_handle = oldest_write_handle(in);
     list_for_each (e, &in->open_files)

@@ -29,7 +29,8 @@ static bool may_leave_gap(const struct client_io *io)
 
 uint64_t client_size_to_commit(const struct client_inode *in)
 {
-    /* An upload for space replaces the blocks, so it needs every write that has returned. */
+    /* If the file is uploaded to free cache space, the object replaces its blocks. So the committed size must cover
+     * every write that has returned. */
     if (in->writer->full.spilling)
         return in->layout.size;
     list_for_each (e, &in->pending.writes) {

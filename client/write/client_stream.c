@@ -39,8 +39,8 @@ void client_stream_watch_boot(const struct piece_send *s)
         client_stream_begin_round(s->piece->in);
 }
 
-/* Returns whether a piece may be sent before its predecessor has ended. Such pieces leave in order and start at a
- * chunk boundary: a worker tracks any number of absent chunks, but only a few smaller gaps. */
+/* Returns whether a piece may be sent before the previous piece has ended. Such pieces are sent in order and start at a
+ * chunk boundary, because a worker can track any number of missing chunks in a block, but only a few smaller gaps. */
 bool client_stream_lets_go(const struct client_piece *p, const struct client_extent *x)
 {
     const struct client_writer *w = p->in->writer;

@@ -47,7 +47,8 @@ void client_file_note(struct curvine_file *f)
     row->gather_error = f->gather_error;
     row->writes_lost = f->writes_lost;
     row->lock_lost = f->lock_lost;
-    /* Keep the old list while a sync runs: it has cleared its workers' marks, and may still fail. */
+    /* Keep the saved list of workers with unsynced writes while a sync runs. That sync already counts its workers as
+     * synced, but may still fail. */
     if (!in->writer->sync)
         note_unsynced(in, row);
     if (row->dirty != client_inode_uncommitted(in))

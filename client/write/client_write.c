@@ -24,7 +24,7 @@ static void write_end(struct client_io *io)
     struct client_inode *in = io->inode;
     if (io->request->op == CURVINE_WRITE && io->end) { /* io->end is 0 until place_write() has chosen the offset */
         uint64_t from = io->end - io->request->value.n;
-        /* A failed append counts only from the size on, since a retry appends there. */
+        /* Record a failed append as missing only from the file's current size on, since a retry appends there. */
         bool goes_on_later = io->error && appends(io->request);
         client_note_written(in, goes_on_later ? max(from, (uint64_t)in->layout.size) : from, io->end, io->error);
     }
@@ -32,7 +32,7 @@ static void write_end(struct client_io *io)
     if (list_empty(&in->pending.writes) || (io->error && appends(io->request)))
         in->pending.size_next = in->layout.size;
     client_inode_ref(in);
-    /* CURVINE_ALLOCATE has no value, so it returns 0. */
+    /* A write returns the length of its data, request->value. CURVINE_ALLOCATE has no data, so it returns 0. */
     client_io_finish(io, io->error ? io->error : (int)io->request->value.n);
     in->ops->advance(in);
     client_inode_unref(in);
@@ -223,10 +223,10 @@ void client_write_begin(struct client_io *io, void (*go)(struct client_io *))
 {
     struct client_inode *in = io->inode;
     io->go = go;
-    /* Our notices have lapsed, so the write lease may have ended unnoticed. */
+    /* Our lease for notices has expired, so the leader may have ended the write lease without us learning of it. */
     if (!client_inode_dirty(in) && clock_ns() >= io->cv->notices.until_ns)
         client_write_lease_end(in);
-    /* A new series of writes gets a fresh number of tries. */
+    /* No earlier write is pending or uncommitted, so the attempts to reopen the file count from zero again. */
     if (!client_writer_has_base(in) && list_empty(&in->pending.writes))
         in->writer->reopen_tries = 0;
     io->sequence = in->writer->sequence++;

@@ -89,7 +89,8 @@ bool client_attr_serve(struct client_call *call); /* true: served locally, and t
 void client_reopen_all(struct curvine *cv); /* call after reconnecting to a master */
 void client_reopen_some(struct curvine *cv);
 void client_reopen_one(struct curvine_file *f); /* the next client_reopen_some() reports its handle */
-/* Requests handles at once for the inode's files from the catalog, and counts them in notices.recalled. */
+/* Requests handles from the leader at once, for the inode's files that were opened from the catalog without one. They
+ * count in notices.recalled until they have them. */
 void client_reopen_recalled(struct client_inode *in);
 void client_reopen_tick(struct client_inode *in, uint64_t now); /* gets handles for files opened from the catalog */
 

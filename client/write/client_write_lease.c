@@ -20,7 +20,8 @@
 #include "base/error.h"
 #include "client/write/client_writer.h"
 
-/* The longest wait for our sync; less than the time for which a block copy keeps writers out. */
+/* How long we wait at most for the sync of our writes before we give up the write lease for a copy of a block to
+ * another worker. It is less than the time for which that copy keeps writers out. */
 #define SYNC_WAIT_MS 1500
 
 void client_write_lease_end(struct client_inode *in)

@@ -35,7 +35,7 @@ void client_writer_check(const struct client_inode *in)
         const struct client_io *io = list_entry(e, struct client_io, order);
         assert(sequence <= io->sequence && io->sequence < w->sequence);
         assert(!io->started || (io->position <= io->end && io->reached <= io->end));
-        /* Only the first buffer may have acknowledged data. */
+        /* Of the file's write buffers, only the first may have bytes that the workers have acknowledged. */
         assert(!io->gathered || (io->outstanding <= 1 && (!gathered || !io->reached)));
         sequence = io->sequence;
         gathered += io->gathered;

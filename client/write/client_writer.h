@@ -31,8 +31,8 @@ struct client_write_lease {
     struct list waiting;  /* the writes (client_io) that the lease does not cover */
     bool due, requesting; /* the lease has to be requested (write_turn); that request is in flight */
     bool sync_due;        /* a copy of a block between workers wants the lease, and no sync has begun since */
-    /* When a block copy wants the lease, we sync first, and delay write_turn for that sync until this time; 0: no
-     * copy wants the lease. */
+    /* When the leader wants the write lease back to copy a block to another worker, we sync our writes first. Our
+     * request about the lease (MSG write_turn) waits for that sync until this time; 0: no copy wants the lease. */
     uint64_t sync_until_ns;
 };
 
@@ -140,7 +140,8 @@ struct client_writer {
     int error;                      /* the newest loss of data, whichever file wrote it: see client_error() */
     uint32_t error_count;           /* how many losses there were */
     bool error_reported;            /* some file has got the newest error */
-    /* Acknowledged commits may not be replicated yet; the leader has changed since such a commit. */
+    /* unsynced: the leader has acknowledged commits that may not be replicated yet. unsure: the leader has changed
+     * since such a commit. */
     bool unsynced, unsure;
 
     unsigned reopen_tries; /* reopens since a grant or a commit last succeeded */

@@ -44,8 +44,9 @@ static bool has_writer(const struct client_inode *in)
     return false;
 }
 
-/* Returns whether a new handle for writing meets uncommitted writes that the leader has yet to check. That is so if
- * the leader may have issued the handle without knowing an earlier one that protected those writes. */
+/* Returns whether a file is opened for writing while it has uncommitted writes whose base version the leader has yet to
+ * check. That is so if the leader may have issued the new handle without knowing an earlier one that kept other hosts
+ * from writing. */
 static bool finds_unguarded_writes(const struct client_inode *in, const struct curvine_request *q)
 {
     if ((q->flags & O_ACCMODE) == O_RDONLY || !client_writer_has_base(in) || is_delegation_handle(q->handle, in->inode))
