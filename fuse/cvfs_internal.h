@@ -96,7 +96,8 @@ struct cvfs_request {
     /* The bytes that the response takes in the slot. The handler sets this before it returns. */
     uint32_t response_bytes;
     uint32_t resident; /* bytes of the slot beyond its head that may have memory */
-    /* How much this request has added to the channel's needed_bytes, spare_bytes and writing_bytes. */
+    /* This request's share of the channel's three memory sums: memory in use, memory kept unused, and memory of
+     * WRITEs. */
     uint32_t needed, spare, writing;
     const struct cvfs_op *op;
     const struct fuse_in_header *in;
@@ -138,7 +139,8 @@ struct cvfs_channel {
     pthread_cond_t freed;
     uint32_t *idle; /* a stack of request numbers: the last used is the next */
     uint32_t idle_count;
-    /* The memory of all slots beyond their heads: the limit, in use, and kept unused (cvfs_request.c). */
+    /* The memory of all request buffers (slots), without the first pages that each slot keeps: the limit, the part in
+     * use, and the part that is kept unused (cvfs_request.c). */
     uint64_t budget_bytes, needed_bytes, spare_bytes;
     uint64_t writing_bytes; /* the part of needed_bytes that WRITEs have */
     /* The WRITE that has brought writing_bytes to its limit, and so has paused the reading of requests. */
@@ -245,7 +247,7 @@ struct cvfs {
         struct cvfs_block *next;
         struct cvfs_metrics *metrics;
     } * blocks;
-    /* The mount's number, unique in this process; it identifies the mount's counter block of a thread. */
+    /* The mount's number, unique in this process. A thread uses it to find its counters for this mount. */
     uint64_t number;
 };
 

@@ -290,7 +290,8 @@ void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes)
     if (!m->session || statx(AT_FDCWD, m->point, AT_STATX_DONT_SYNC, 0, &st) < 0) /* this statx sends no FUSE request */
         return;
     snprintf(path, sizeof(path), "/sys/class/bdi/%u:%u/read_ahead_kb", st.stx_dev_major, st.stx_dev_minor);
-    /* Leave the setting alone if the device is a disk: somebody has then unmounted us. */
+    /* Leave read_ahead_kb alone if the mount point lies on a disk, which has a major number. Somebody has then
+     * unmounted us, and the setting is that disk's. */
     int fd cleanup(closep) = st.stx_dev_major ? -1 : open(path, O_WRONLY | O_CLOEXEC);
     if (fd < 0 || dprintf(fd, "%u\n", bytes >> 10) < 0)
         log_info("no access to %s: the kernel reads ahead by its default", path);

@@ -34,7 +34,8 @@ struct cvfs_record {
     _Atomic uint64_t unique;
     _Atomic uint64_t handle; /* the handle that the request has opened; 0: none */
     uint32_t faults;         /* how many daemons have crashed while they ran the request */
-    /* The result of cvfs_row_mark() when an append began; 0: the request is no append, or the daemon was older. */
+    /* The file's write counter (cvfs_row_mark()) when an append began. It shows the next daemon whether the append may
+     * have taken place. 0: the request is no append, or the daemon was of an older release. */
     uint32_t append_mark;
     struct resume_change change;
 };
@@ -69,7 +70,8 @@ struct cvfs_waiter_row {
 /* The position of a directory listing: the names of its last response. The kernel may continue after any of them, or
  * after the name before them. */
 struct cvfs_place {
-    /* cookies: of the name before the response; of the response's first name; the highest given out. */
+    /* Three readdir offsets (cookies): that of the name before the last response, that of the response's first name,
+     * and the highest that we have given out. */
     uint64_t before, first, last;
     uint32_t bytes;
     uint8_t names[8164]; /* each name has a u8 length. The name before the response comes first, and may be empty */
@@ -90,7 +92,7 @@ struct cvfs_state {
 
     struct resume_session session;
     _Alignas(8) uint8_t log[CVFS_LOG_BYTES]; /* the delegations' struct change_log */
-    /* The change_log of provisional changes; daemons without them have left it zero. */
+    /* The change_log of provisional changes. Daemons of releases without provisional changes have left it zero. */
     _Alignas(8) uint8_t provisional[CVFS_PROVISIONAL_BYTES];
     struct cvfs_record records[CVFS_REQUESTS_MAX];
     struct cvfs_waiter_row waiters[CVFS_WAITERS_MAX];

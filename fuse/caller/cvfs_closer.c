@@ -97,8 +97,8 @@ static int has_descriptor(uint32_t thread, uint64_t inode, uint64_t position)
     return found;
 }
 
-/* Returns whether the process or a child may still have a descriptor that writes the file. A shell keeps a copy, and
- * a launcher has given one to its child. True if we cannot find out. */
+/* Returns whether the process or a child may still have a descriptor that writes the file. For example, a shell keeps a
+ * duplicate, and a program that starts another passes one to its child. True if we cannot find out. */
 static bool may_stay_open(uint32_t thread, uint64_t inode, unsigned generation)
 {
     char children[1024], file[48];

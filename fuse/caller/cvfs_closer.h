@@ -10,8 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* What is known about the processes that use one handle. All zero: each FLUSH counts as the opener's, as for a
- * handle of an earlier daemon. */
+/* What is known about the processes that use one handle. If it is all zero, as for a handle of an earlier daemon, each
+ * FLUSH counts as coming from the process that opened the file. */
 struct cvfs_closer {
     uint32_t opener;
     bool follows_writers;    /* a close by the last writer finalizes the file, as the opener's does */

@@ -17,9 +17,9 @@ static bool was_mounted_read_only(const struct cvfs_options *o)
     return is;
 }
 
-/* Returns whether a notice may have changed the mount's writability. A notice without an attachment says that we
- * have missed others, as after each failover. After that notice, a mount that is known to be writable does not query
- * the leader, since it refuses no valid write. */
+/* Returns whether a notice may have changed the mount's writability. A notice without an attachment says that we have
+ * missed other notices, as after each failover. A mount that is known to be writable ignores that notice: if it wrongly
+ * stays writable, it still refuses no valid write. */
 bool cvfs_access_is_in_doubt(const struct cvfs *fs, const struct rec_notice *n)
 {
     const enum cvfs_access now = fs->notify.access;

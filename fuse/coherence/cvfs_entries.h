@@ -36,7 +36,8 @@ struct cvfs_entries {
     uint64_t inherited_until_ns; /* until this time, the kernel may have any entry that the previous daemon gave it */
     _Atomic uint64_t uncached_until_ns;
     _Atomic uint64_t missed_ns; /* when notices were last missed: any name that was requested before may be outdated */
-    /* When the last of all entries expires; when the last of those from before missed_ns expires. */
+    /* When the last directory entry in the kernel expires. The second time covers only the entries that the kernel got
+     * before we last missed notices (missed_ns). */
     _Atomic uint64_t all_expire_ns, missed_expire_ns;
     /* When entries expire, by hash of directory and name. The empty name stands for all entries of its directory. */
     _Atomic uint64_t expires_ns[CVFS_ENTRIES];
@@ -69,7 +70,8 @@ void cvfs_entries_own_change(struct cvfs_entries *t, uint64_t directory, uint64_
 /* Notes that another host has changed a name in this directory. Call it before cvfs_entries_expire_ns(). */
 void cvfs_entries_other_change(struct cvfs_entries *t, uint64_t directory, uint64_t now_ns);
 /* Notes that the kernel has dropped an entry that another host changed at notified_ns. If that took long, and we
- * changed the directory at about the same time, writable entries stay uncached for a while. */
+ * changed the directory at about the same time, the two hosts have probably waited for each other. The kernel then
+ * caches no entries of writable directories for a while. */
 void cvfs_entries_dropped(struct cvfs_entries *t, uint64_t directory, uint64_t notified_ns, uint64_t now_ns);
 
 /* Call these before and after a rename of ours, after which the kernel moves the entry with its timeout. */

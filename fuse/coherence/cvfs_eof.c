@@ -8,8 +8,8 @@
 
 #include "base/cleanup.h"
 
-/* For this long after the size was lowered, a read-ahead beyond size_max counts as an old one. Later it shows that
- * size_max is wrong. */
+/* size_max is our upper bound of the file size that the kernel has. For this long after the size was lowered, a
+ * read-ahead beyond size_max counts as sent before that. A later one shows that size_max is wrong. */
 #define OLD_READS_NS (10 * NS_PER_S)
 #define REPEAT_NS    (250 * NS_PER_MS) /* the time that the kernel gets to repeat a refused READ */
 

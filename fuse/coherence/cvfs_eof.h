@@ -51,7 +51,8 @@ struct cvfs_eof {
     uint64_t written_max;
     uint64_t padded; /* from this offset on, the kernel's pages may hold zeros from a short READ; or CVFS_EOF_NONE */
     uint64_t padded_before_drop; /* as `padded`, for the zeros that the running invalidation removes */
-    /* Until this time, a read-ahead beyond size_max may be an old one, sent before size_max was last lowered. */
+    /* Until this time, a read-ahead beyond size_max, our upper bound of the kernel's file size, may have been sent
+     * before that bound was last lowered. */
     uint64_t old_reads_until_ns;
     /* The kernel's size may have risen to this value during the running probe (cvfs_probe.h), even if that finds
      * less. */
@@ -63,11 +64,12 @@ struct cvfs_eof {
     bool size_is_late; /* size_due comes from another host's change that we have already acknowledged */
     bool probing;
 
-    /* A READ that arrives before one of the next two times may have begun before the kernel's last update of the
-     * attributes. The kernel would then ignore the size that it shows. */
+    /* The kernel ignores the file size that a short READ implies if the READ began before the kernel last updated the
+     * file's attributes. That may be so for a READ that arrives before updated_until_ns or invalidated_until_ns. */
     uint64_t updated_until_ns; /* the first such time: CVFS_STALL_NS after this host's last call that updated them */
-    /* Set when we invalidate the attributes. It becomes 0 when a drop of all pages ends with no newer invalidation,
-     * because the kernel's drop waits for the READs that began before it. */
+    /* A READ that arrives before this time may have begun before our last invalidation of the attributes. It becomes 0
+     * when the kernel has dropped all pages with no newer invalidation, because that drop waits for the READs that
+     * began before it. */
     uint64_t invalidated_until_ns;
     /* The value of invalidated_until_ns when the running invalidation of all pages began. */
     uint64_t full_drop_until_ns;
@@ -97,8 +99,8 @@ bool cvfs_eof_extend(struct cvfs_eof *e, uint64_t end);
 void cvfs_eof_wrote(struct cvfs_eof *e, uint64_t end);
 void cvfs_eof_truncated(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 
-/* Call these before and after invalidating the pages from this offset on. The first returns where the invalidation has
- * to begin, to include the zeros after a short READ. */
+/* Call these before and after invalidating the pages from this offset on. The first function returns where the
+ * invalidation has to begin, so that it includes the zeros with which the kernel filled a page after a short READ. */
 uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset, uint64_t now_ns);
 void cvfs_eof_drop_end(struct cvfs_eof *e);
 

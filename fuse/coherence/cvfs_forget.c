@@ -21,7 +21,8 @@
 /* The pause before an invalidation that skips locked pages is retried. It may have met a page that was locked just
  * then. */
 #define RETRY_NS (200 * NS_PER_MS)
-/* After this wait, an invalidation is urgent and skips the pages of READs; well within a lease. */
+/* After waiting this long, an invalidation is urgent, and skips the pages that running READs keep locked. The time is
+ * much shorter than a lease. */
 #define READS_NS NS_PER_S
 
 /* For how many responses a directory's attributes stay uncached. The kernel does not say when it has applied a
@@ -177,8 +178,8 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
         return w->request->then(w->request);
     }
     if (drop_pages(t, w->inode, w->offset))
-        /* A READ came up short during the invalidation, so drop again. Its zeros may lie at the old end, and would
-         * keep us from raising the size. */
+        /* A READ returned fewer bytes than requested during the invalidation, so drop the pages again. The kernel has
+         * filled that READ's page with zeros, perhaps at the file's old end, and raising the size would expose them. */
         drop_pages(t, w->inode, w->offset);
     if (raise_size(t, w->inode))
         drop_pages(t, w->inode, 0);
@@ -216,7 +217,8 @@ static void wake_idle_thread(const struct cvfs_forget_queue *q)
         thread_wake(&idle->thread);
 }
 
-/* Returns whether this unfinished work can count as done, because the kernel shows nothing old any more. */
+/* Returns whether this unfinished invalidation can count as done: its name has expired in the kernel, or no old page of
+ * its file is readable any more. */
 static bool is_harmless(const struct work *w, uint64_t now)
 {
     return w->name_bytes ? now >= w->expires_ns : w->passed;
@@ -246,7 +248,8 @@ static struct work *next_work(struct cvfs_forget_thread *t, struct work *done)
     if (w) {
         w->begun = true;
         t->inode = w->inode;
-        /* With the same inode no other work has become free, so spare the search of a long queue. */
+        /* If this thread stays with the same inode, no queued work has become available to other threads. So do not
+         * search the queue, which may be long. */
         if (!done || done->inode != w->inode)
             wake_idle_thread(q);
     }
@@ -496,7 +499,8 @@ void cvfs_forget_pages(struct cvfs_request *r, uint64_t offset, void (*then)(str
 void cvfs_forget_size(struct cvfs *fs, uint64_t inode, uint64_t size)
 {
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    /* Raise the size only if the kernel's may be lower, since a needless invalidation would make us refuse READs. */
+    /* Raise the kernel's size of the file only if it may be too low. Raising it invalidates the attributes, and after
+     * an invalidation we have to refuse short READs for a while (cvfs_eof.h). */
     if (e && !e->size_due && (size > e->size_min || e->raising))
         e->size_due = size;
     if (e && e->size_due && !e->truncating && cvfs_node_opens(&fs->nodes, inode) == 1) {

@@ -38,7 +38,8 @@ static int respond_to_queries(struct cvfs *fs)
     return r;
 }
 
-/* The thread that responds to the leader's queries. After an error, the next renewal of the session wakes it again. */
+/* The thread that tells the leader which of the directories that it has queried the kernel still holds. After an error,
+ * the next renewal of the session wakes it again. */
 static void *run(void *arg)
 {
     struct cvfs *fs = arg;

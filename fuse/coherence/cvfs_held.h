@@ -18,5 +18,6 @@ struct cvfs_held {
 int cvfs_held_start(struct cvfs *fs);
 void cvfs_held_stop(struct cvfs *fs);
 
-/* Wakes the thread to answer the leader's queries up to the number `stamp`. Any thread. */
+/* Wakes the thread that tells the leader which directories the kernel still holds. It responds to the leader's queries
+ * up to the number `stamp`. Any thread. */
 void cvfs_held_wake(struct cvfs *fs, uint64_t stamp);

@@ -294,7 +294,8 @@ uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown)
     return inode | life << CVFS_NODE_LIFE_SHIFT;
 }
 
-/* Sets for how many responses a directory stays uncached, and drops an unused node. Call under the shard's lock. */
+/* Sets how many more responses forbid the kernel to cache a directory's attributes. With 0, it frees the node if
+ * nothing else uses it. Call under the shard's lock. */
 static void set_uncached(struct cvfs_node_shard *s, struct cvfs_node *node, uint16_t responses)
 {
     s->uncached += responses != 0;
@@ -380,8 +381,8 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
     bool outdated = node && node->readers && (node->version != version || node->readers_version != version);
     if (outdated && node->eof)
         node->eof->size_due = size;
-    /* A file that only has writers here has shrunk, so the kernel's size becomes unknown. The kernel adds each
-     * append to its own size, so any excess grows with the file. */
+    /* Another host has shrunk a file that is open here only for writing, so treat the kernel's size of it as unknown.
+     * The kernel adds each append to its own, too large size, so that size stays too large as the file grows. */
     if (node && node->opens && !node->readers && version && size < *size_max_of(n, inode))
         cvfs_node_report_size(n, inode, CVFS_EOF_UNKNOWN);
     pthread_mutex_unlock(&s->lock);

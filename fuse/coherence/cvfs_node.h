@@ -32,7 +32,8 @@
 #define CVFS_NODE_LIFE_SHIFT 48 /* inode numbers have no higher bits */
 #define CVFS_NODE_LIFE       (UINT64_MAX << CVFS_NODE_LIFE_SHIFT)
 
-/* A *caller* is a thread's id, an OPEN with O_TRUNC, or a handle. These bits mark the last two kinds. */
+/* A *caller* is a number for whoever waits for a truncation or a read: a thread's id, an OPEN with O_TRUNC, or a
+ * handle. These bits mark the last two kinds. */
 #define CVFS_CALLER_OPENS  (1u << 31)
 #define CVFS_CALLER_HANDLE (1u << 30)
 
@@ -61,9 +62,9 @@ void cvfs_nodes_fini(struct cvfs_nodes *n);
 /* Notes the open of a file with these attributes, with flags as for open(2). Sets *ret_keep when the kernel's pages are
  * still valid.
  *
- * They are not kept for a reader of a file with holes that somebody else may have mapped for writing. Nobody notifies
- * us of a page that is changed there, so we would call it a hole (SEEK_DATA), and cp would leave it out. When pages are
- * not kept, the kernel first writes such ones back. Errors: -ENOMEM. Any thread, like all below. */
+ * The pages are not kept when a reader opens a file with holes that another program may have mapped for writing. We do
+ * not learn of a page that is changed through a mapping, so SEEK_DATA would call it a hole, and cp would leave it out.
+ * Before the kernel drops the pages, it writes the changed ones back. Errors: -ENOMEM. Any thread, like all below. */
 int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32_t flags, bool *ret_keep);
 /* Notes that a request has come for a descriptor that was opened at this version, which proves that the kernel has
  * dropped the older pages. Until then each open drops them: a second program could read them before the first has
@@ -87,8 +88,8 @@ void cvfs_node_removed(struct cvfs_nodes *n, uint64_t inode);
  * entry. */
 uint64_t cvfs_node_id(struct cvfs_nodes *n, uint64_t inode, bool shown);
 
-/* Set and query whether the kernel may not cache this directory's attributes (cvfs_notify.h). That lasts for
- * `responses` more responses. shown: count one of those responses. */
+/* Set and query whether the kernel is forbidden to cache this directory's attributes (cvfs_notify.h). The ban lasts for
+ * the next `responses` responses that carry them. shown: count one of those responses. */
 void cvfs_node_set_uncached(struct cvfs_nodes *n, uint64_t inode, uint16_t responses);
 bool cvfs_node_is_uncached(struct cvfs_nodes *n, uint64_t inode, bool shown);
 

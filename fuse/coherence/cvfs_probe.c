@@ -108,8 +108,8 @@ int cvfs_probe_spawn(char *point, const int fds[CVFS_PROBE_FDS])
     return -r;
 }
 
-/* Requests a probe process from the supervisor. A supervisor that starts none closes the probe's socket. One of
- * version 0.5 also responds on relay_fd, which we do not read. */
+/* Requests a probe process from the supervisor. A supervisor that starts no probe closes the probe's socket. A
+ * supervisor of release 0.5 also responds on relay_fd, which we do not read. */
 static int order_from_supervisor(int relay_fd, char *point, const int fds[CVFS_PROBE_FDS])
 {
     static char word[] = CVFS_PROBE_ORDER;

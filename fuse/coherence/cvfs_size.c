@@ -48,7 +48,8 @@ uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
         struct fuse_notify_inval_inode_out what;
     } out = {{.len = sizeof(out), .error = FUSE_NOTIFY_INVAL_INODE}, {.ino = inode, .off = -1}};
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);
-    /* If the probe came too late, a short READ may be lowering the size already. Then the probe's lookup fails. */
+    /* If the probe is late, a short READ may already be lowering the kernel's size of the file, and an invalidation
+     * would disturb that. Then the probe's lookup fails. */
     const bool is_lowering = e && cvfs_eof_is_lowering(e, clock_ns());
     if (e && !is_lowering) {
         cvfs_eof_invalidated(e, clock_ns());
@@ -204,9 +205,10 @@ static uint64_t end_of(const struct cvfs_request *r)
     return ((const struct fuse_read_in *)r->arg)->offset + r->scratch;
 }
 
-/* Returns whether this short READ itself must lower the kernel's size, since no probe reaches the mount. It need not
- * if it ends below the file's present size: then it is merely outdated. Nor during a truncation, which sets the size
- * by itself. Nor during an invalidation: another host's change waits for that, and it may wait for the READ. */
+/* Returns whether this short READ itself must lower the kernel's size of the file, since no probe reaches the mount. It
+ * need not if it ends below the file's present size, because it is then merely outdated. It need not during a
+ * truncation, which sets the size by itself. It must not during an invalidation, which may be waiting for this READ
+ * while another host's change waits for the invalidation. */
 static bool must_lower(const struct cvfs_request *r, const struct cvfs_eof *e)
 {
     return cvfs_size_is_unreachable(r->fs) && end_of(r) < e->size_max && !e->truncating && !e->dropping &&
@@ -475,7 +477,7 @@ void cvfs_sizes_init(struct cvfs *fs)
         fs->sizes.threads[i].fs = fs;
 }
 
-/* Returns whether a job is unfinished of a kind that may no longer start. Call under sizes.lock. */
+/* Returns whether any probe job is unfinished that s->probing no longer allows to start. Call under sizes.lock. */
 static bool is_probing(const struct cvfs_sizes *s)
 {
     uint32_t for_reads = s->threads[FOR_READS].inode != 0;

@@ -85,7 +85,8 @@ static bool serve(struct cvfs_thread *t)
     if (n > BULK_BYTES) {
         cvfs_readers_call(readers, clock_ns());
     } else if (fs->channel.thread_count > 2) {
-        /* Several callers wake more threads. With two cores we skip this, since the callers need one of them. */
+        /* If requests come from several calling threads, wake more of our threads. With two cores we skip this, since
+         * the callers need one of the cores. */
         cvfs_readers_note_caller(readers, ((const struct fuse_in_header *)(void *)(r->slot + CVFS_WRITE_AT))->pid);
     }
     loop_help_begin();

@@ -38,8 +38,8 @@ static uint64_t send_all(struct cvfs_state *state)
 {
     struct change_log *log = cvfs_state_log(state), *provisional = cvfs_state_provisional(state);
     const char *config = state->config;
-    /* The path "/" means that the mount had no configuration. It then looked for its key beside the default
-     * configuration's path. */
+    /* The path "/" means that the mount had no configuration file. Such a mount looked for its key in the directory of
+     * the default configuration, so we look there too. */
     const struct curvine_options options = {.masters = state->masters,
                                             .timeout_ms = TRY_MS,
                                             .program = "cv-fuse finish",

@@ -21,7 +21,8 @@ struct cvfs_ahead {
         pthread_mutex_t lock;
         uint64_t directory;
         uint32_t thread;
-        /* Lookups in order since the last page; negative: more are needed, since that page was hardly used. */
+        /* How many lookups have come in sorted order since the last prefetched page. It starts negative if that page
+         * was hardly used, so that the next prefetch needs more lookups. */
         int32_t row;
         uint32_t used;  /* names of the page that were looked up */
         uint32_t names; /* the size of the next page */

@@ -55,9 +55,11 @@ struct cvfs_dir {
     uint64_t cookie;
     bool valid, end;
     struct cvfs_lister *lister; /* prefetches the following pages; may be NULL */
-    /* The early first page (wire/early_page.h); count 0: none. Its cookies follow CVFS_DOT_COOKIE. */
+    /* The early page: a first page that the master returned before the store's listing had ended (wire/early_page.h).
+     * The listing then starts over, and leaves these names out. Count 0: none. Its cookies follow CVFS_DOT_COOKIE. */
     struct cvfs_page early;
-    /* The last name of a page that only repeated `early`; the listing continues after this name. */
+    /* The last name of a page that was skipped, because `early` already had all its names. The listing continues after
+     * this name. */
     char passed[UINT8_MAX];
 
     /* The log of the names that the cookies stand for. */
@@ -90,18 +92,21 @@ struct curvine_text cvfs_dir_after(struct cvfs_dir *d, uint64_t cookie);
 /* Takes q's result as the page for cookie. Errors: -ENOMEM. */
 int cvfs_dir_take(struct cvfs_dir *d, uint64_t cookie, const struct curvine_request *q, uint64_t requested_ns);
 
-/* Keeps the first page, which was just taken, as the early page. Errors: -ENOMEM. */
+/* Keeps a copy of the first page, which the master has returned before the store's listing had ended (an *early page*).
+ * Its names are left out of later pages. Errors: -ENOMEM. */
 int cvfs_dir_keep_early(struct cvfs_dir *d);
 
-/* Returns whether q has brought only names of the early page. The caller must then not take that page, but fetch the
- * one after *ret_after. */
+/* Returns whether q has brought only names that the listing has already shown in its early first page
+ * (wire/early_page.h). The caller must then not take q's page, but fetch the one after *ret_after. */
 bool cvfs_dir_passes(struct cvfs_dir *d, const struct curvine_request *q, struct curvine_text *ret_after);
 
-/* Returns whether the pages after the current one may have names of the early page. They must then not be
- * prefetched, since the prefetcher would not remove those names. */
+/* Returns whether the pages after the current one may repeat names that the listing has already shown in its early
+ * first page (wire/early_page.h). They must then not be prefetched, since the prefetcher would not remove those
+ * names. */
 bool cvfs_dir_overlaps_early(const struct cvfs_dir *d);
 
-/* If the entry after cookie is in the early page, make that the current one. Returns 1 if so. Errors: -ENOMEM. */
+/* If the entry after cookie is in the saved first page, d->early, makes that the current page and returns 1. Errors:
+ * -ENOMEM. */
 int cvfs_dir_seek_early(struct cvfs_dir *d, uint64_t cookie);
 
 /* Takes the next page from the prefetcher. False: it has none, so fetch the page. */

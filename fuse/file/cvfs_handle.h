@@ -19,7 +19,8 @@ struct curvine_file;
 struct cvfs_dir;
 
 struct cvfs_handle {
-    /* The file's version, if its open drops the kernel's pages; 0 from the handle's first request on. */
+    /* The file's version at the open, if that open makes the kernel drop the file's pages. The handle's first request
+     * proves that the pages are gone, and sets this to 0. */
     _Atomic uint64_t opening;
     _Atomic uint32_t generation; /* the generation is odd while the handle is open */
     /* For an open with O_TRUNC: the id under which cvfs_node.h tracks that truncation. 0 from the handle's first
@@ -58,8 +59,8 @@ struct cvfs_handle *cvfs_handle_get(struct cvfs_handles *h, uint64_t number);
 /* Frees a handle, whose number is invalid from now on. Any thread. */
 void cvfs_handle_release(struct cvfs_handles *h, uint64_t number);
 
-/* Restores the next handle with this generation. Call it for each index from 0 on, before any other use. *ret is NULL
- * if the generation is even. Errors: -ENOMEM. */
+/* Restores the next handle of the previous daemon. Call it for each index from 0 on, before any other use. An odd
+ * generation means that the handle is open; with an even one, *ret is NULL. Errors: -ENOMEM. */
 int cvfs_handle_restore(struct cvfs_handles *h, uint32_t generation, struct cvfs_handle **ret);
 
 uint32_t cvfs_handles_open(struct cvfs_handles *h);

@@ -30,6 +30,6 @@ void cvfs_last_attrs_init(struct cvfs_last_attrs *t); /* t must be all zero */
 void cvfs_last_attrs_fini(struct cvfs_last_attrs *t);
 
 void cvfs_last_attrs_put(struct cvfs_last_attrs *t, const struct curvine_attr *attr);
-/* Gets an inode's last attributes. A directory that has lost its row gets the mode 0555. False: the inode is a regular
- * file, or unknown. */
+/* Gets an inode's last known attributes. A directory whose attributes the table no longer has gets the mode 0555.
+ * False: the inode is a regular file, or unknown. */
 bool cvfs_last_attrs_get(struct cvfs_last_attrs *t, uint64_t inode, struct curvine_attr *ret);

@@ -57,7 +57,8 @@ void cvfs_row_close(struct cvfs *fs, uint64_t number)
     if (!place)
         return;
     pthread_mutex_lock(&fs->places.lock);
-    /* If memory runs out, the listing's two records are never used again. */
+    /* Put the two records that saved this listing's position on the free list. If memory runs out, they are never used
+     * again. */
     (void)buf_append(&fs->places.free, &(uint32_t){place - 1}, sizeof(uint32_t));
     pthread_mutex_unlock(&fs->places.lock);
 }

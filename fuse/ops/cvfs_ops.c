@@ -76,8 +76,8 @@ static bool may_be_repeated(const struct cvfs_request *r)
     return (!mark || mark == r->record->append_mark) && r->record->faults < CVFS_FAULTS_MAX;
 }
 
-/* Returns whether the kernel still caches nothing of the mount's root after this request. After any other request,
- * it may. */
+/* Returns whether a request of this kind leaves the kernel without cached attributes of the mount's root, if it had
+ * none before. Any other request may make the kernel cache them. */
 static bool leaves_root_new(uint32_t opcode)
 {
     return opcode == FUSE_GETATTR || opcode == FUSE_STATX || opcode == FUSE_STATFS || opcode == FUSE_INTERRUPT;

@@ -75,7 +75,8 @@ static void synced(struct cvfs_request *r)
     cvfs_submit(r, synced);
 }
 
-/* Syncs the names, and everything else that was acknowledged before. */
+/* Handles fsync of a directory. It makes the directory's names durable, and all other changes of names and attributes
+ * that this mount has acknowledged. */
 void cvfs_op_fsyncdir(struct cvfs_request *r)
 {
     r->q.op = CURVINE_FSYNC;

@@ -24,8 +24,9 @@ static void begin(struct cvfs_request *r, enum curvine_op op)
 
 static void respond_with_error(struct cvfs_request *r)
 {
-    /* After refused writes the file is shorter than the kernel believes, so lower its size. Not after other errors:
-     * without a leader, a probe (cvfs_probe.h) would only keep the mount busy. */
+    /* After the cluster has refused writes, the file is shorter than the kernel believes, so lower the kernel's size.
+     * Do not try that after other errors: without a leader, the probe that lowers it (cvfs_probe.h) would only keep the
+     * mount busy. */
     if (r->q.result == -CV_STALE_EPOCH)
         cvfs_size_lower_soon(r->fs, r->q.inode);
     cvfs_reply_error(r, r->q.result);
@@ -189,9 +190,9 @@ static void send_opened(struct cvfs_request *r)
     cvfs_reply_data(r, &r->opened, sizeof(r->opened));
 }
 
-/* Responds to an open after its check of the kernel's size. If no probe reaches the mount, the first READ will lower
- * the size. For a sole opener we first drop the pages, which spares that READ the wait for earlier invalidations
- * (cvfs_eof.h). */
+/* Responds to an open after its check of the kernel's size of the file. If no probe reaches the mount, the first READ
+ * will lower that size. If nobody else has the file open, we first drop its pages, so that this READ need not wait for
+ * earlier invalidations (cvfs_eof.h). */
 static void size_checked(struct cvfs_request *r)
 {
     cvfs_node_lock(&r->fs->nodes, r->q.inode);
@@ -248,8 +249,9 @@ static void on_second_lookup(struct cvfs_request *r)
     release_and_fail(r, r->q.result);
 }
 
-/* Responds to an open that a notice may have overtaken. Such a notice found no reader, so it dropped no pages and
- * raised no size. We then request the attributes again, and count as a reader until they come. */
+/* Responds to an open. The notice of another host's change may have arrived while the open was in flight. The file had
+ * no reader here then, so we dropped no pages and did not raise the kernel's size. In that case we request the
+ * attributes again, and count the file as open for reading until they come. */
 static void respond_to_open(struct cvfs_request *r)
 {
     bool keep;

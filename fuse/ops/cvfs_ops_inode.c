@@ -43,8 +43,8 @@ static void got_attr(struct cvfs_request *r)
     cvfs_reply_attr(r, &r->q.attr);
 }
 
-/* Responds to the GETATTR by which a read finds the file's end. If a raise of the kernel's size is overdue, it first
- * waits for the invalidation of pages that brings it, since the kernel may ignore this response. */
+/* Responds to the GETATTR by which a read finds the file's end. The kernel may ignore this response. So if we are late
+ * in raising the kernel's size of the file, the response first waits for the invalidation of pages that raises it. */
 static void got_attr_of_open_file(struct cvfs_request *r)
 {
     const struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, r->q.inode);

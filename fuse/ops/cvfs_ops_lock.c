@@ -43,8 +43,9 @@ static void drop_pages(struct cvfs_request *r, bool changed)
         cvfs_request_end(r);
 }
 
-/* Continues a lock request after its result. A lock that finds nothing changed still waits behind the invalidations of
- * other locks, which may concern the same pages. */
+/* Continues a lock request after its result. If others have written the file, the kernel drops its pages first. Even if
+ * nobody has, the response waits for the invalidations that other locks have queued, which may concern the same
+ * pages. */
 static void on_lock_set(struct cvfs_request *r)
 {
     struct cvfs_locks *s = &r->fs->locks;

@@ -75,8 +75,9 @@ static void on_pinned(struct cvfs_request *r)
     cvfs_reply_entry(r, &r->q.attr);
 }
 
-/* Opens the file that a lookup has found, so that a retried call cannot lose it (cvfs_retry.h). r->scratch is the inode
- * of the last attempt, so each further attempt follows another change of the name. */
+/* Opens the file that a lookup has found, so that it is not deleted under a system call that the kernel retries
+ * (cvfs_retry.h). r->scratch is the inode of the last attempt. We try again only if the name has got another inode
+ * since. */
 static void pin_found_inode(struct cvfs_request *r)
 {
     if (r->q.result < 0 || r->q.attr.inode == r->scratch || !cvfs_retry_needs_pin(r))
@@ -188,7 +189,7 @@ static void look_up_long_name(struct cvfs_request *r)
     r->q.inode = cvfs_size_look_up(r->fs, r->a.p);
     if (r->q.inode)
         return cvfs_submit_or_view(r, found_for_probe);
-    /* Every probe's last lookup ends like this (cvfs_probe.h), so it is not counted as an error. */
+    /* Each run of a probe (cvfs_probe.h) ends with a lookup that fails here, so this is not counted as an error. */
     cvfs_send_vector(r, -ENAMETOOLONG, NULL, 0);
     cvfs_reply_none(r);
 }

@@ -15,8 +15,8 @@ bool cvfs_readers_may_rest(const struct cvfs_readers *c)
     return c->reading && !c->stopping && clock_ns() > c->needed_until_ns;
 }
 
-/* Sleeps while this thread is not needed. A sleeping thread counts itself before it checks again, and a waker does the
- * reverse. So one sees the other. */
+/* Sleeps while this thread is not needed. A thread raises c->resting before it checks again whether it may sleep. A
+ * waker changes that condition before it reads c->resting. So no wake-up is lost. */
 void cvfs_readers_rest(struct cvfs_readers *c)
 {
     if (!cvfs_readers_may_rest(c))

@@ -178,8 +178,8 @@ void cvfs_request_take_this(struct cvfs_request *r)
     prepare(r);
 }
 
-/* Returns a request's slot to the pool. A slot that has lost its memory is used last, after those that have kept
- * theirs. */
+/* Returns a request's slot to the pool. A slot whose memory was given back to the system is reused last, after those
+ * that have kept theirs. */
 static void give_back(struct cvfs_request *r)
 {
     struct cvfs_channel *c = &r->fs->channel;
@@ -258,7 +258,8 @@ static void submit(struct cvfs_request *r, void (*then)(struct cvfs_request *r),
         client_submit_parent(fs->client, &r->q);
     else if (!is_repeated && client_submit_anywhere(fs->client, &r->q))
         ; /* the call has submitted r; then() may already have run and submitted the next step */
-    /* Only the first step needs the record against repetition; later steps may safely run twice. */
+    /* Only the request's first call to the library needs r->record, which keeps the next daemon from repeating the
+     * change. Later calls may safely run twice. */
     else if (first && r->record)
         client_submit_once(fs->client, &r->q, &r->record->change);
     else

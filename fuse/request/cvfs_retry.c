@@ -160,8 +160,9 @@ void cvfs_retry_note_reply(const struct cvfs_request *r, int error)
 
 /* ---- the files that retried lookups keep open ---- */
 
-/* Returns whether a lookup must keep its file open for a retried call. A path ends in one file, but the kernel may look
- * its name up several times. No call removes a read-only name. */
+/* Returns whether a lookup must keep its file open, so that it is not deleted under a system call that the kernel
+ * retries. A path ends in one file, so a retry keeps files of one name only, which the kernel may look up several
+ * times. A read-only file need not be kept, since no call removes it. */
 bool cvfs_retry_needs_pin(const struct cvfs_request *r)
 {
     const struct curvine_attr *attr = &r->q.attr;

@@ -52,7 +52,8 @@ void cvfs_retries_stop(struct cvfs *fs); /* call when no request runs; waits unt
 void cvfs_retry_note_reply(const struct cvfs_request *r, int error);
 bool cvfs_retry_is_active(const struct cvfs_request *r);
 
-/* Replaces the -ESTALE of r->q by the result that a local disk would give, if one of the rules above applies. */
+/* Replaces the -ESTALE of r->q, whose inode was removed during the call, by the result that a local disk would give,
+ * such as ENOENT or a removed directory's last attributes. The head of this file lists the cases. */
 void cvfs_retry_replace_stale(struct cvfs_request *r);
 
 /* Returns whether the lookup r has to keep the inode that it has found (r->q.attr) alive for a retried call. */

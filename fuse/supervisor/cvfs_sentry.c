@@ -63,8 +63,8 @@ static _Noreturn void detach(struct cvfs_sentry *s, int pipe_fd, int abort_fd, c
     _exit(pid < 0 ? errno : 0);
 }
 
-/* Forks the sentry. We lock the mutex after the fork, or the thread sanitizer would take the sentry for the owner. The
- * sentry waits for our byte. */
+/* Forks the sentry, the watchdog process that waits for the mutex s->alive. We lock that mutex after the fork, or the
+ * thread sanitizer would take the sentry for its owner. Then a byte on the pipe tells the sentry to begin. */
 static int start(struct cvfs_sentry *s, int abort_fd, char **argv)
 {
     int ends[2], status;

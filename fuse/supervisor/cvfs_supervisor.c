@@ -97,8 +97,9 @@ static void send_finish(struct supervisor *s, int fd)
 }
 
 /* Ends the mount after its daemons have failed. The mount point stays, and gives errors: those are better than files
- * that are written into the directory below it. A last daemon, which outlives us, sends the remaining changes. If
- * daemons connect by themselves, the next one sends them, and the one after it mounts anew. */
+ * that are written into the directory below it. We start a last daemon, which outlives us and sends the remaining
+ * changes. If we do not start the daemons, but they connect to our socket, the next one to connect sends the changes,
+ * and the one after it mounts anew. */
 static void give_up(struct supervisor *s)
 {
     struct cvfs_child last;
@@ -274,8 +275,8 @@ static void check_candidate(struct supervisor *s, struct cvfs_child c)
     (void)supervisor_send(c.fd, SUPERVISOR_CHECK, 0, NULL, s->fds, 1);
 }
 
-/* Handles a message of the new daemon that is to take over. If it ends after its approval, the old daemon may leave
- * all the same. The supervisor then starts the former program again. */
+/* Handles a message of the new daemon that is to take over the mount. Once it has passed its check, the old daemon is
+ * told to leave, and may do so even if the new one dies. The supervisor then starts the former program again. */
 static void receive_from_candidate(struct supervisor *s)
 {
     struct supervisor_message m cleanup(supervisor_message_fini);
