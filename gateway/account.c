@@ -71,7 +71,8 @@ uint32_t accounts_count(struct accounts *all)
 
 /* ---- housekeeping ---- */
 
-/* Probes the leader. Any request would do. Because of the digests, the response lists only workers that have changed. */
+/* Checks that the leader responds. Any request would do; this one fetches the map of workers. It sends the hashes of
+ * the last map, so the response lists only workers that have changed. */
 static int query_leader(struct accounts *all, struct curvine *cv)
 {
     const struct msg_workers m = {.digests = {(const char *)all->map_digests, sizeof(all->map_digests)}};

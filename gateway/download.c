@@ -57,8 +57,8 @@ static bool find_piece(struct download *d, uint64_t at, uint32_t n)
     return true;
 }
 
-/* Bytes that find_piece() finds count as read. So a lookup of one byte first checks whether the block is on this
- * host. */
+/* Finds the download's next bytes in a local worker's file. The library counts all bytes that find_piece() finds as
+ * read, so we first look up a single byte, to check whether the block is on this host. */
 bool download_find_piece(struct download *d, uint64_t at)
 {
     const uint64_t n = min(PIECE_BYTES - (d->offset + at) % PIECE_BYTES, d->length - at);

@@ -54,8 +54,8 @@ static void pinned_pages_free(struct pinned_pages *l)
     free(l);
 }
 
-/* The ranges of one block have equal pins, so only one of them is kept. Pins of bytes that the client must have read by
- * now are released. */
+/* Adds a pin, a reference that keeps the worker from changing its file. The ranges of one block have equal pins, so
+ * only one of them is kept. Pins of bytes that the client must have read by now are released. */
 void pinned_pages_add(struct pinned_pages *l, void *pin, uint64_t end)
 {
     struct lent *last = l->pins.n ? (struct lent *)(l->pins.p + l->pins.n) - 1 : NULL;

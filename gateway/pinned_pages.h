@@ -9,7 +9,8 @@
 
 #include "gateway/account.h"
 
-/* The pins of responses that have ended but may still be unread. Any thread may use the backlog. */
+/* The references to workers' files (pins) of responses that have ended, but that the client may not have read yet. Any
+ * thread may use the backlog. */
 struct pinned_backlog {
     pthread_mutex_t lock;
     struct list list;
@@ -20,7 +21,8 @@ void pinned_backlog_init(struct pinned_backlog *all);
 void pinned_backlog_collect(struct pinned_backlog *all, uint64_t now_ms);
 
 struct pinned_pages *pinned_pages_new(struct account *a);
-/* Takes ownership of the pin for the bytes that are sent next, up to position `end` of the response. */
+/* Takes ownership of `pin`, the reference to the worker's file with the bytes that are sent next, up to position `end`
+ * of the response. */
 void pinned_pages_add(struct pinned_pages *l, void *pin, uint64_t end);
 /* Frees a response's pins, or moves them to the backlog if bytes may be unread. Call this when the client sends its
  * next request, or before the socket is closed. The pins time out when the client has read nothing for idle_ms. */

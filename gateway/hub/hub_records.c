@@ -51,8 +51,9 @@ static bool needs_record(const struct hub_call *c)
     return hub_wants_field(c, "tags");
 }
 
-/* Begins the response with the commit's record. A download works without the record, even while the Hub is down. But a
- * client that requests a field by name gets the error instead of a response without the field. */
+/* Begins the response with the Hub's metadata (record) of the commit. A download needs no record, so if the record
+ * cannot be read, as while the Hub is down, the response goes without it. But a client that requests a field by name
+ * gets the error instead of a response without the field. */
 int hub_put_record(struct hub_call *c)
 {
     struct text text = TEXT("{}");

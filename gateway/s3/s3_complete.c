@@ -161,8 +161,8 @@ static bool has_parts_for_bucket(const struct completion *m)
     return m->upload.attr.flags & CURVINE_BUCKET_FIRST;
 }
 
-/* Stores the sizes and checksums of the parts in the record. The text for equal sizes is short. Unequal sizes share
- * PARTS_TEXT_MAX with the checksums. */
+/* Stores the sizes and checksums of the parts in the object's record. The checksums are left out if they exceed
+ * PARTS_TEXT_MAX. Unequal part sizes count against that limit too; the text for equal sizes is short, and does not. */
 static void record_parts(struct call *c, struct completion *m)
 {
     struct buf sums cleanup(buf_fini) = {0};
@@ -324,8 +324,9 @@ static bool is_result(struct call *c, const char *path, struct object *ret)
            equals(fields_get(&ret->record.fields, FIELD_UPLOAD), param_of(c->x, "uploadId"));
 }
 
-/* Builds the object from its parts. Only the first request that completes the upload may use the shared data file. That
- * request reloads the parts, because new ones could begin until it created the file "sealed". */
+/* Builds the object from its parts. Of several requests that complete the upload, only the one that creates the marker
+ * file "sealed" may use the data file that the parts share. That request reloads the list of parts, because new parts
+ * could begin until the marker existed. */
 static int assemble(struct call *c, struct completion *m)
 {
     const char *temporary = upload_temporary_path(c, &m->upload);

@@ -472,8 +472,8 @@ int object_refuse_unsaved(struct call *c)
                   "the bucket must get an earlier change of this object first: retry, or see cv sync status");
 }
 
-/* Changes an object's record. A record that a write has invalidated cannot be replaced, so new content never gets an
- * old ETag. */
+/* Changes an object's record, which has its ETag and metadata. If a write has invalidated the record since it was read,
+ * the change fails, so new content never gets an old ETag. */
 int object_update(struct call *c, const struct object *o, const struct record *record)
 {
     int r = record_apply(c, o->attr.inode, record, *o->record.tag && S_ISREG(o->attr.mode) ? XATTR_REPLACE : 0);
@@ -641,8 +641,9 @@ int directory_prune(struct curvine *cv, const char *path)
                         &(struct curvine_request){.op = CURVINE_RMDIR, .path = path});
 }
 
-/* Removes the empty implicit directories above a path. The record mostly comes from the caches, and checking it first
- * saves the master a change that would fail. */
+/* Removes the empty implicit directories above a path: those that exist only for the keys below them. A directory's
+ * record says whether it is implicit. It mostly comes from the caches, so checking it first is cheaper than a removal
+ * that the master would refuse. */
 void object_prune(struct account *a, const char *top, const char *path)
 {
     struct arena arena cleanup(arena_release) = {0};

@@ -25,8 +25,8 @@
 struct record {
     const char *tag;
     struct fields fields;
-    /* After record_parse(): the record's tag, plus what the bucket reports of the object
-     * (attachment/object_record.h). */
+    /* After record_parse(): the text with the ETag and checksum (`tag`), followed by what the bucket reports of the
+     * object (attachment/object_record.h). */
     const char *shown;
 };
 
@@ -89,7 +89,8 @@ struct object {
     struct curvine_file *file; /* the open file, after object_open(); NULL for a directory or symlink */
 };
 
-/* Returns 1 if a directory with this tag is an object, or else 0. */
+/* Returns 1 if the directory counts as an S3 object, or else 0. `tag` comes from its record. A directory is an object
+ * if it was PUT, or if it is empty and was not created only for the keys below it. */
 int directory_is_object(struct curvine *cv, uint64_t inode, const char *tag);
 /* Looks up the object of a key. Errors: -ENOENT there is no such object. */
 int object_find(struct call *c, struct place *at, struct object *ret);

@@ -25,7 +25,7 @@ uint32_t peer_mode(const struct call *c, const struct fields *fields);
 /* Returns whether the fields request other rights than a new file of root has. */
 bool peer_needs_rights(const struct call *c, const struct fields *fields);
 /* Applies the requested mode and owners to the inode that is or will be at c->at: a directory, a file, or an unnamed
- * file. Removes the fields that the inode now represents. */
+ * file. Removes from `fields` the metadata that the inode's attributes now hold. */
 int peer_give_rights(struct call *c, uint64_t inode, struct fields *fields);
 /* Applies the mtime. Call this after peer_give_rights(), once the inode has its name. */
 void peer_give_time(struct call *c, const struct curvine_attr *attr);

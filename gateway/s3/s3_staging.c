@@ -66,7 +66,8 @@ const char *upload_temporary_path(struct call *c, const struct upload *u)
 
 /* ---- removing ---- */
 
-/* Removes the file that a completion has left beside the key if it failed or died between its two renames. */
+/* Removes the temporary file beside the object's key. CompleteMultipartUpload renames the data there and then to the
+ * key, so it leaves that file if it fails or dies in between. */
 static int remove_temporary(struct account *a, const char *staging, const char *id, const struct curvine_attr *upload)
 {
     struct arena arena cleanup(arena_release) = {0};

@@ -167,8 +167,8 @@ static void name_before(const char *start, size_t n, char ret[FILES_NAME_MAX + 1
         ret[n - 1]--;
 }
 
-/* Sets the name after which the directory is read. Its names must begin with `start`. Returns ENOUGH if the walk has
- * passed them all. */
+/* Writes to `ret` the name after which the listing of this directory begins. Only names that begin with `start` are
+ * wanted. Returns ENOUGH if the walk has already passed all those names. */
 static int find_start(struct level *l, const char *start, char ret[FILES_NAME_MAX + 1])
 {
     const struct walk *w = l->w;
@@ -223,8 +223,8 @@ static int gather_escaped(struct level *l, uint64_t directory, const char *start
     return r < 0 && !files_is_missing(r) ? r : 0;
 }
 
-/* Walks the keys of one directory. The key of the directory itself comes first. Without a tag, the directory is an
- * object only if it is empty. */
+/* Walks the keys of one directory. The key of the directory itself comes first. `tag` has the directory's ETag if it
+ * was PUT. If `tag` is empty, the directory is an object only if it has no entries. */
 static int walk_names(struct walk *w, const struct curvine_attr *attr, const char *tag, size_t at)
 {
     struct level l = {.w = w, .at = at};
