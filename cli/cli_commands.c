@@ -148,8 +148,8 @@ static const struct habit {
 #undef OPTION
 };
 
-/* Returns the meaning of the row of habits.def that the words begin with, or NULL. *ret_words receives the number of
- * matched words. */
+/* Finds the row of habits.def, the table of other spellings of commands, that the words begin with. Returns the row's
+ * `meaning`, or NULL. *ret_words receives the number of matched words. */
 static const char *find_habit(enum habit_kind kind, char **words, int *ret_words)
 {
     for (const struct habit *h = habits; h < habits + array_size(habits); h++) {

@@ -220,7 +220,8 @@ static int take_letter(struct cli *cli, int letter, bool after_digit)
 
 bool cli_read_flags(struct cli *cli, int *argc, char ***argv, int *ret_status)
 {
-    /* With '-' or '+', getopt_long() leaves the words in their order. So optind is the word that it reads next. */
+    /* If the option string begins with '-' or '+', getopt_long() leaves the words in their order. So optind is the word
+     * that it reads next. */
     struct grammar g = {.letters = {cli->command && !getenv("POSIXLY_CORRECT") ? '-' : '+', ':'}};
     char **words = *argv;
     int status = GO_ON, n = 0;

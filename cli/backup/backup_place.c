@@ -96,8 +96,8 @@ char *backup_place_path(const struct backup_place *p, const char *name, char out
     return join(p->where, name, out);
 }
 
-/* Adds this host's settings to the store's parameters. A backup schedule stores no identity for the store, so the
- * process that makes the backup supplies its own. */
+/* Adds this host's settings to the store's parameters. A backup schedule does not store where the credentials come
+ * from, so the process that makes the backup supplies its own source. */
 static int add_host_settings(const struct backup_place *p, struct buf *texts, struct wire_list *ret)
 {
     struct attachment_params given cleanup(attachment_params_fini) = {0};

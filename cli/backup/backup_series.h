@@ -40,8 +40,8 @@ void backup_series_order(struct backup_series *s);
 int backup_series_newest(const struct backup_series *s, const char *like, const char **ret);
 
 /* Applies the retention rule by setting `kept`. Call it once the backup `newest` is complete. It keeps the last `keep`
- * backups. It also keeps the first backup of each of the last `keep` intervals, 7 days and 8 weeks, and counts only
- * periods that have a backup. So the extra backups that follow changes of keys do not push out the regular ones. And a
- * wrong date counts as one period, however many backups have it. Backups that are later than `newest`, or of another
- * cluster, are kept too. */
+ * backups. It also keeps the first backup of each of the last `keep` intervals of every_ms, of the last 7 days and of
+ * the last 8 weeks. So the extra backups that follow changes of keys do not push out the regular ones. Only periods
+ * that have a backup count, so backups with one wrong date use up only one period. Backups that are later than
+ * `newest`, or of another cluster, are kept too. */
 void backup_series_thin(struct backup_series *s, const char *newest, uint32_t keep, uint64_t every_ms);

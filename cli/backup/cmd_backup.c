@@ -114,8 +114,9 @@ static int find_master(struct checkpoint *c, struct buf *why)
     return worst;
 }
 
-/* Has the leader renew all write grants, so that a restore notices later changes of files that are open now. If there
- * is no leader, nothing needs to be done, because the next leader knows no grants. */
+/* Tells the leader that from now on each overwrite needs a new version of its block, so that a restore notices later
+ * changes of files that are open now. If there is no leader, nothing needs to be done, because the next leader knows no
+ * write grants. */
 static void renew_grants(struct cli *cli, struct cluster_view *view)
 {
     struct buf body cleanup(buf_fini) = {0};

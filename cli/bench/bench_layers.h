@@ -25,7 +25,8 @@ void bench_store_close(struct bench_store *s);
 int bench_store_upload(struct bench_store *s, uint64_t bytes, uint32_t parallel);
 int bench_store_delete(struct bench_store *s);
 
-/* --- bench_network.c: the workers that have a cached file, over TCP, also on this host. stat is a ping. */
+/* --- bench_network.c: a target that reads a cached file from its workers over TCP, even from those on this host. Its
+ * stat operation is a ping. */
 struct bench_network {
     struct bench_target target;
     struct query_client *query_client; /* sends the pings that measure the network */

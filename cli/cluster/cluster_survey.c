@@ -315,7 +315,8 @@ static void add_journal(struct cluster_survey *l, const struct raft_view_member 
     else if (m->voter && m->followed && m->lag > bound(health_lag))
         found(l, HEALTH_JOURNAL_BEHIND, n.address,
               "%s lacks %" PRIu64 " entries and catches up by itself; watch: cv raft status", m->address, m->lag);
-    /* Report a learner with any lag, since even one that needs a snapshot may lack only a few entries. */
+    /* Report a Raft learner however few entries it lacks. It may lack only a few, and yet need a whole snapshot to
+     * catch up. */
     else if (!m->voter && m->followed && m->lag && !m->caught_up)
         found(l, HEALTH_JOURNAL_BEHIND, n.address,
               "the learner %s lacks %" PRIu64 " entries; if that lasts, look at its log; watch: cv raft status",

@@ -4,9 +4,9 @@
 
 #include "cli/cli.h"
 
-/* Appends a line for each clash. With `together`, it checks the journal against the master, since those always share a
- * host. Without it, it checks the worker against both, which matters only if the worker runs on their host. Errors:
- * -ENOMEM, -ENAMETOOLONG. */
+/* Appends a line for each clash between two daemons' options, such as the same port. With `together`, it checks the
+ * journal against the master, since those always share a host. Without it, it checks the worker against both, which
+ * matters only if the worker runs on their host. Errors: -ENOMEM, -ENAMETOOLONG. */
 int config_clashes(const struct config *c, bool together, struct buf *lines);
 
 /* Lists the problems of the file at path (NULL: none) and of --set, a line each, for cv config check. notes gets the

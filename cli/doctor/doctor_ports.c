@@ -26,7 +26,8 @@ static int try_port(const char *listen, uint32_t port)
     return bind(fd, &a.any, a.n) < 0 ? -errno : 0;
 }
 
-/* Returns whether this port is that of a cluster's only journal, which opens none. */
+/* Returns whether this is the port of the journal in a cluster with only one journal. Such a journal does not listen on
+ * its port. */
 static bool needs_no_port(struct doctor *d, const struct doctor_dir *dir, const char *port_key)
 {
     struct cluster_survey survey cleanup(cluster_survey_end) = {0};

@@ -45,7 +45,8 @@ struct freeze_comparison {
     /* The results of the comparison. */
     uint64_t differences, left_out;
     uint64_t unnamed_losses; /* changed or deleted files that were counted, but not reported by name */
-    /* In a freeze with a history: the store's time of the newest write or deletion that the listings have seen. */
+    /* If the freeze lists the store's history of object versions: the time of the newest write or deletion that those
+     * listings have seen, by the store's clock. */
     uint64_t newest_ns;
     char where[PATH_MAX]; /* the path of the error, or of one difference */
 };

@@ -40,8 +40,8 @@ static void check_object(struct freeze_comparison *comparison, const struct rec_
     struct check *c = container_of(comparison, struct check, comparison);
     char shown[PATH_MAX + 1];
     const int r = change->what == STORE_ADDED ? 0 : read_all(c->set->cv, path);
-    /* With FREEZE_VERSIONS, a listing does not show whether the store keeps the old version. So a file that can be read
-     * is not reported. */
+    /* Ignore an added object and an empty file. If the freeze uses object versions (FREEZE_VERSIONS), also ignore a
+     * changed file that can still be read: the store has kept its old version, which a listing does not show. */
     if (r == 0 || (r > 0 && c->set->attachment.freeze.versions == FREEZE_VERSIONS))
         return;
     if (r < 0 && r != -CV_STALE_IDENTITY)

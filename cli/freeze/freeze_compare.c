@@ -110,7 +110,8 @@ static void run_task(struct thread_task *task)
     struct pass *p = t->pass;
     const int r = interrupted() || p->error ? -ECANCELED : compare(t) ?: add_children(t);
     pthread_mutex_lock(&p->lock);
-    /* While importing, ignore a directory that has vanished. The second listing will detect that. */
+    /* In the listing that imports the data set, ignore a directory that has vanished. The freeze lists the data set a
+     * second time, and notices the change then. */
     if (r < 0 && !p->error && !(tree_is_gone(r) && p->comparison->takes)) {
         p->error = r;
         snprintf(p->comparison->where, sizeof(p->comparison->where), "%s", t->path);

@@ -127,7 +127,7 @@ static enum way way_from(const struct why *y, unsigned w)
 }
 
 /* Returns the index of a worker that is up and has a replica of the block, or y->map.count if there is none. Like a
- * reader, it prefers the lowest `avoid`, and then this host. */
+ * reader, it prefers the worker that the master advises against least (`avoid`), and then this host's. */
 static unsigned replica_of(const struct why *y, const struct block_place *b)
 {
     unsigned found = y->map.count;

@@ -67,8 +67,8 @@ static int compare_findings(const void *first, const void *second)
     return 0;
 }
 
-/* Returns whether f duplicates the preceding finding. The scan of a whole table finds, without a name, the same damage
- * that the walk of the tree has found with one. */
+/* Returns whether f duplicates the preceding finding. One damage may be found twice: with the file's name by the walk
+ * of the tree, and without it by the scan of a whole table. */
 static bool is_duplicate(const struct fsck_finding *f, const struct fsck_finding *before)
 {
     bool nameless_or_unchecked = !f->row.name.n || !f->row.damage;

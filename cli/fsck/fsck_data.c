@@ -376,7 +376,8 @@ int fsck_data_check(struct fsck *k, const char *directory, const struct wire_lis
 {
     struct buf inodes cleanup(buf_fini) = {0};
     size_t workers = k->pass.map.count, i = 0;
-    /* The extra row stays all false. The files that cannot be cached share it. */
+    /* `holders` has a row for each file, which says which workers have blocks of it. One extra row stays all false, and
+     * is shared by the files that cannot be cached. */
     bool *holders cleanup(freep) = calloc((rows->count + 1ul) * workers + 1, sizeof(bool));
     int r = holders ? 0 : -ENOMEM;
     rec_for_each (fsck_row, row, rows) {

@@ -26,8 +26,8 @@ const char *fsck_plan_of(const struct fsck *k, const struct fsck_finding *f)
 {
     if (!is_left_alone(k, f))
         return fsck_kinds[f->row.damage].repair;
-    /* A corrupt file that is kept still gets a repair that makes its reads fail. Otherwise a worker would go on serving
-     * a chunk that it has verified once. */
+    /* A corrupt file that --repair does not delete still gets a repair, which makes reads of the corrupt part fail.
+     * Otherwise a worker that verified the chunk before the damage would go on serving it. */
     return f->row.damage == DAMAGE_DATA_CORRUPT && !k->rounds ? "make reads of that part fail" : NULL;
 }
 

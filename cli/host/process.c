@@ -229,8 +229,8 @@ static int each_of (pid_t pid, int (*each)(pid_t, const char *const *, void *), 
     return !argv || each(pid, argv, arg);
 }
 
-/* Reads the arguments after the flag PF_FORKNOEXEC, even if the caller has read them before. The kernel clears that
- * flag only after exec has replaced the arguments. */
+/* Checks the flag PF_FORKNOEXEC first, and then reads the arguments, even if the caller has read them before. The
+ * kernel clears that flag only after exec has replaced the parent's arguments. */
 bool process_has_executed(pid_t pid, const char *argv0)
 {
     const uint64_t forked_without_exec = 0x40; /* PF_FORKNOEXEC */

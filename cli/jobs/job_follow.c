@@ -61,8 +61,8 @@ int job_change(struct curvine *cv, uint64_t id, int (*change)(struct rec_job *jo
     return r;
 }
 
-/* A copy with a driver or with unfinished uploads first goes to JOB_CANCELLING, because it may have to clean up. Any
- * other job is cancelled at once, and its driver later finds that it has lost the job. */
+/* A copy job that a process (its driver) is running, or that has unfinished uploads, first goes to JOB_CANCELLING,
+ * because it may have to clean up. Any other job is cancelled at once, and its driver notices that later. */
 int job_cancel(struct rec_job *job, uint64_t unused)
 {
     if (job_has_ended(job))

@@ -231,7 +231,7 @@ static struct rec_job_end stored_at(const struct wire_list *attachments, struct 
     return e;
 }
 
-/* Returns whether the attachment begins below the destination, and in no excluded directory. */
+/* Returns whether the attachment lies below the copy's destination, and not in a directory that the job excludes. */
 static bool is_reached(const struct job_order *o, const struct rec_attachment *m)
 {
     const struct text top = o->spec.to.place;

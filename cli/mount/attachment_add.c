@@ -116,8 +116,8 @@ static int query_leader(struct cli *cli, struct curvine *cv, const struct attach
     return r ?: -(int)ret->error;
 }
 
-/* Sets the defaults for scratch space with --evict: one replica, and ATTACHMENT_ACK_APPLIED. Its files may be deleted
- * at any time, so they need no protection. */
+/* Sets the defaults for scratch space with --evict: one replica, and changes are acknowledged before they are
+ * replicated (ATTACHMENT_ACK_APPLIED). Its files may be deleted at any time, so they need no protection. */
 static int choose_for_eviction(struct cli *cli, struct attachment *a)
 {
     const char *limit = attachment_params_value(&a->params, ATTACHMENT_EVICT);

@@ -300,7 +300,8 @@ const char *attachment_refusal_outcome(struct text reason)
 
 void attachment_refusal_advise(const struct attachment_params *p, struct text reason)
 {
-    /* Each row has a piece of advice exactly as src/ufs words it in a reason. The first row that matches counts. */
+    /* The advice to search for in the leader's reason for the refusal, spelled exactly as src/ufs writes it. The first
+     * row that matches counts. */
     static const struct {
         const char *advice, *parameter;
     } mistakes[] = {

@@ -75,8 +75,8 @@ bool launch_has_started(const struct buf *launch, pid_t pid)
     return line.n == name_n + n && memcmp(line.p + name_n, argv[1], n) == 0 && process_shares_variables(pid, variables);
 }
 
-/* Builds the file name for a mount point. The length comes first, so that names sort outer mount points before inner
- * ones. */
+/* Builds the name of the file that stores a mount point's command line. The name begins with the length of the path, so
+ * that outer mount points sort before inner ones. */
 static void name_of(const char *point, char out[NAME_MAX])
 {
     snprintf(out, NAME_MAX, "%04zu-%016" PRIx64 SUFFIX, strlen(point), hash_bytes(0, point, strlen(point)));

@@ -10,7 +10,7 @@
 
 #define PATH_SIZE 8700 /* an attachment's path, a '/', and a directory's path below it */
 
-/* Builds the namespace path of a record's directory. */
+/* Builds the namespace path of the directory in which the attachment has omitted names. */
 static void path_of(const struct rec_attachment *m, const struct rec_left_out *l, char *out)
 {
     const char *slash = l->directory.n && m->path.n > 1 ? "/" : "";

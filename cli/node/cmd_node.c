@@ -179,7 +179,8 @@ static const char *obstacle(const struct node *n, const char **ret_hint)
         *ret_hint = "start it; if its disk is lost for good, cv node remove --force gives up that data";
         return "it is down, and has written data that no other worker has";
     }
-    /* The data needs at most `dirty` bytes, a figure that excludes holes. */
+    /* Compare the other workers' free space with the data to move. That needs at most the worker's `dirty` bytes, since
+     * that figure excludes the holes of sparse blocks. */
     if (space < min(n->found.bytes, n->worker.dirty) || (!space && n->worker.up)) {
         *ret_hint = "add a worker first; cv fs df shows the space";
         return "the other workers have no room for its data";
@@ -208,8 +209,8 @@ static int move_frozen(struct node *n)
     return CLI_FAILED;
 }
 
-/* Prints how many bytes of frozen files a drain would move. They are not added to the field `left`, because a drained
- * worker keeps its cached copies, and scripts wait for that field to reach 0. */
+/* Prints how many bytes of frozen files a drain would move. They are not added to the output's field `left`: scripts
+ * wait for that field to reach 0, and a drained worker keeps its cached copies of those files. */
 static int count_frozen(const struct node *n)
 {
     struct drain_frozen f;

@@ -163,8 +163,8 @@ static void report_failure(struct drain *d, const struct rec_repair_failure *f, 
         progress_note(&d->progress, "waiting for inode %" PRIu64 ": %s", f->inode, why);
 }
 
-/* Returns 1 if waiting longer for the drain is useless. It judges only the files in d->requested. Later files are
- * judged once these have moved. */
+/* Returns 1 if waiting longer for the drain is useless. It judges only the files whose move was requested
+ * (d->requested). The other files are judged once these have moved. */
 static int should_give_up(struct drain *d, uint64_t idle_ms)
 {
     struct buf body cleanup(buf_fini) = {0};

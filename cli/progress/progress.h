@@ -48,8 +48,8 @@ struct progress_style {
     bool colour, utf8;
 };
 
-/* Appends one line, without a newline. LIVE never exceeds style->width columns: it omits the least important parts
- * first. Errors: -ENOMEM. */
+/* Appends one progress line, without a newline. The form that is redrawn on a terminal never exceeds style->width
+ * columns: it omits the least important parts first. Errors: -ENOMEM. */
 int progress_render(const struct progress_view *v, enum progress_form form, const struct progress_style *style,
                     struct buf *ret);
 

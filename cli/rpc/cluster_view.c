@@ -194,7 +194,8 @@ void cluster_view_widen(struct cli *cli, struct cluster_view *v)
 
 bool cluster_view_serves(const struct cluster_view *v)
 {
-    /* A disk problem hides the leader's state. So a leader that reports a problem in `detail` counts as serving. */
+    /* A leader with a disk problem reports that problem in place of the state "leading". So a leader that reports a
+     * problem in `detail` counts as serving. */
     struct rec_node_info self;
     return v->leader && master_self(v->leader, &self) && (text_equal(self.state, TEXT("leading")) || self.detail.n);
 }

@@ -176,7 +176,8 @@ static void take_peers(struct raft_view *v, const json_t *status)
         to->snapshot_index = number(p, "snapshot_index");
         to->caught_up = truth(p, "caught_up");
         to->can_lead = truth(p, "can_lead");
-        /* This is the leader's figure. The member's own response overwrites it later. */
+        /* Take the member's disk wait from the leader's report. If the member responds itself, its own figure replaces
+         * this one later. */
         to->disk_wait_ms = raft_view_silent(v, to) ? 0 : number(p, "disk_wait_ms");
     }
     json_array_foreach(json_object_get(json_object_get(status, "transport"), "peers"), i, p)
@@ -206,8 +207,8 @@ static void take_leader(struct raft_view *v, const json_t *status)
     self->can_lead = !self->journal_only;
 }
 
-/* Returns the incarnation of a journal's log, or 0 if the log is empty. An empty log has only the number that it was
- * given, which says nothing about the cluster. */
+/* Returns the cluster incarnation of a journal's log, or 0 if the log is empty. An empty log has an incarnation number
+ * too, but only an initial one that says nothing about the running cluster. */
 static uint64_t incarnation_of(const json_t *status)
 {
     return number(status, "conf_index") ? number(status, "incarnation") : 0;

@@ -173,8 +173,8 @@ int sync_flush(struct cli *cli, const char *argument, unsigned flags)
     rec_for_each (writeback_attachment, m, &v.attachments)
         if (m.pending && !m.paused)
             request_flush(&v, &m);
-    /* The flush waits for the changes up to the leader's time. Fetch that time again, so that it is no earlier than the
-     * state that the ledger has kept. */
+    /* The flush waits for the changes up to the leader's time. Fetch that time again after the flush requests, so that
+     * it is no earlier than the start of the flush that the ledger has recorded. */
     r = sync_view_renew(&v);
     if (r < 0)
         return cli_fail(cli, r, NULL, "ask what is unsaved");

@@ -20,5 +20,5 @@ void top_feed_stop(struct top_feed *f); /* accepts NULL */
 
 void top_feed_set_interval(struct top_feed *f, uint32_t interval_ms);
 int top_feed_fd(const struct top_feed *f); /* readable when there is news */
-/* Takes the latest news, without waiting. Returns false if there is no news. */
+/* Takes the result of the latest poll of the leader, without waiting. Returns false if there is no new result. */
 bool top_feed_take(struct top_feed *f, struct top_news *news);

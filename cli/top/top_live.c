@@ -145,7 +145,8 @@ static unsigned trend_seconds(struct text rows)
     return count;
 }
 
-/* Fills the seconds that this leader's trend lacks with the last seconds of earlier leaders. */
+/* A new leader has only a few seconds of history for the graphs. Fills in the older seconds from what earlier leaders
+ * have reported. */
 static void add_earlier_trend(const struct top_live *l, struct text rows, struct rows *w)
 {
     struct text rest = rows_bytes(&l->earlier_trend);

@@ -11,7 +11,8 @@
 #include "cli/host/mounts.h"
 #include "cli/rpc/connect.h"
 
-/* The values of `places` and `overlap` in the rows of habits.def, which explains them. */
+/* Two columns of habits.def. places: which arguments may be namespace paths without a colon. overlap: when such a path
+ * means the namespace, and not this host. */
 enum places { EACH, FIRST, LAST };
 enum overlap { NO_OVERLAP, READS, CHANGES, TAKES_LOCAL, ATTACHES, DETACHES };
 enum effect { TRANSLATED, IGNORED, REFUSED };
