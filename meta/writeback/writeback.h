@@ -16,7 +16,9 @@
 
 /* Does the attachment write back? */
 bool writeback_is_on(const struct run *u, uint32_t attachment);
-uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment); /* ATTR_CLOSE_SAVES, ATTR_FSYNC_SAVES */
+/* Returns the flags that tell a client whether close and fsync wait for the store: ATTR_CLOSE_SAVES,
+ * ATTR_FSYNC_SAVES. */
+uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment);
 
 /* Can the store hold a new name (writeback_names.c)? `path` lies in `dir`. Errors: those of attachment_key_check() and of read_*. */
 int writeback_check_name(struct run *u, const struct meta_inode *dir, struct text path, uint32_t mode);
@@ -32,7 +34,8 @@ void writeback_written(struct run *u, struct meta_inode *i); /* `i` already has 
 void writeback_committed(struct run *u, struct meta_inode *i, bool preallocated);
 /* Records whether the file has a failed write that no program has repeated. Call this after writeback_written(). */
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed);
-void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed); /* enum writeback_change */
+/* `changed` is a set of enum writeback_change. */
+void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed);
 void writeback_emptied(struct run *u, struct meta_inode *dir); /* the directory has lost its last visible name */
 /*
  * Tells write-back that the inode loses its name, and gets new_name unless that is empty. Call writeback_read_leaving()
@@ -136,7 +139,8 @@ int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags);
 int writeback_pushes_back(struct run *u, const struct meta_inode *i);
 /* A cheap first check for writeback_delays_open(), which reads only the counter row. */
 bool writeback_may_delay(const struct run *u, uint32_t attachment);
-bool writeback_spills(const struct meta_inode *i); /* has the file outgrown the cache since it was opened? */
+/* Has a full cache forced an upload of the file since it was opened (MARK_SPILLS)? */
+bool writeback_spills(const struct meta_inode *i);
 /*
  * Can written data leave the cache for the attachment's store? Then the cache's size is no limit. *ret_bytes gets the
  * unsaved bytes.
@@ -173,4 +177,4 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
                     uint64_t requested_ns);
 /* May a file of this cluster still use this staging key, or this segment of a staged object? Returns 1 or 0. */
 int writeback_owns_staging(struct run *u, struct text key);
-int writeback_list_kept(struct run *u); /* handles writeback_list */
+int writeback_list_kept(struct run *u); /* handles MSG writeback_list for the staging keys of removed files */

@@ -140,7 +140,7 @@ bool writeback_finalize(struct run *u, struct meta_inode *i, enum finalizer by, 
     if (by == FINALIZER_USER)
         i->writeback_flags &= ~(uint32_t)MARK_FAILED;
     if (!is_unfinalized(u, i) ||
-        (by == FINALIZER_RELEASE && !i->ledger_flags)) /* an older client's writes have removed the mark */
+        (by == FINALIZER_RELEASE && !i->ledger_flags)) /* an older client's writes cleared the unfinalized flag */
         return by == FINALIZER_USER;
     if ((by == FINALIZER_HANDLE || by == FINALIZER_PATH) && !writeback_may_finalize(u, i, handle))
         return false;

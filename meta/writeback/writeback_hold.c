@@ -244,7 +244,8 @@ static bool is_held(const struct run *u, const struct meta_inode *i, const struc
 
 bool writeback_upload_is_current(const struct writeback_item *t)
 {
-    /* An older leader's unchecked upload let writers keep their grants, so the file may have changed unnoticed. */
+    /* An older leader may have begun this upload as `unchecked`, which let writers keep their grants. Unless the whole
+     * content was sent inside the task, the file may then have changed unnoticed. */
     bool of_older_leader = t->row.unchecked && !writeback_fits_task(&t->inode);
     return t->row.stamp == writeback_stamp(&t->inode) && !of_older_leader;
 }
@@ -334,8 +335,9 @@ int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg
     rec_for_each (written_length, w, &msg->lengths)
         if (w.epoch < row.hold_epoch)
             writeback_hold_drop(i);
-    /* A commit of inline data ends the upload's protection, unless the file is small and has no blocks. Such a file was
-     * sent inside the task, or a truncation has waited for the worker's copy. */
+    /* A commit of inline data ends the upload's protection from writers, unless the file is small and has no blocks.
+     * The upload no longer reads such a file: either its content was sent inside the task, or the worker copied the
+     * blocks aside before a truncation removed them. */
     if (msg->valid & COMMIT_INLINE && !writeback_fits_task(i))
         writeback_hold_drop(i);
     return 0;

@@ -116,8 +116,8 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     queue(u, i, spilled && i->xattr_count && origin_is_bucket(u, i->attachment) ? MARK_DESCRIBED : 0);
     i->writeback_bytes = S_ISREG(i->mode) ? bytes_to_send(i) : 0;
     if (writeback_has_ledger(u, i->attachment))
-        /* Restart the file's age: it may have been queued unpublished when the ledger closed a generation, and another
-         * file had this name then. */
+        /* Count the file as unsaved only from now on. It may have been queued without a name when the ledger closed a
+         * generation, and in that generation the name belongs to another file. */
         i->writeback_since_ns = u->now_ns;
     writeback_account(u, &before, i);
     if (!S_ISREG(i->mode))
@@ -137,7 +137,7 @@ void writeback_written(struct run *u, struct meta_inode *i)
         return;
     const struct meta_inode before = *i;
     queue(u, i, 0);
-    if (is_cached(u, i->attachment)) /* with --rw: no program has received a conflict error for this new write */
+    if (is_cached(u, i->attachment)) /* with --rw: a conflict must be reported again, for this new write */
         i->writeback_flags &= ~(uint32_t)MARK_CONFLICT_REPORTED;
     i->writeback_bytes = bytes_to_send(i);
     writeback_account(u, &before, i);
@@ -164,7 +164,8 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
 {
     if (!i->nlink || !writeback_has_place(u, i))
         return;
-    /* Keep the earlier changes, which an older feature level may not have listed. */
+    /* Keep the attribute changes that are still unsaved. If an older leader did not record which they were, all
+     * attributes count as changed. */
     if (i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY))
         changed |= writeback_changes(i);
     writeback_mark(u, i, MARK_ATTRIBUTES | MARK_CHANGES | changed << MARK_CHANGES_SHIFT);
@@ -272,7 +273,7 @@ void writeback_left(struct run *u, struct meta_inode *i, struct text new_name)
     if (!writeback_has_place(u, i))
         return;
     if (new_name.n && S_ISDIR(i->mode) && i->writeback_due_ns && writeback_goes_first(u, i->attachment)) {
-        i->writeback_name = new_name; /* everything below the directory has moved already */
+        i->writeback_name = new_name; /* with --rw, the store has already moved everything below the directory */
         return;
     }
     const struct meta_inode before = *i;
@@ -693,7 +694,8 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
         return r;
     struct meta_ledger_key row = {0};
     r = writeback_key_row_read(u, dir->attachment, key, n->directory, &row);
-    if (r < 0 || (r > 0 && (listed_before || row.has_object))) /* a renamed directory still lists its old prefix */
+    /* Hide the name: a listing can still show the old prefix of a renamed directory. */
+    if (r < 0 || (r > 0 && (listed_before || row.has_object)))
         return r;
     if (!n->directory && (r = is_target(u, dir->attachment, key)) != 0)
         return r;

@@ -46,8 +46,9 @@ void writeback_intent_fulfil(struct writeback_item *t)
 }
 
 /*
- * Points the inode back at what is left of its old object, after a withdrawn move. The new object stays at the new key:
- * it has replaced the partner's object, or it is a conditional write that others may have read.
+ * After a move is cancelled, this makes the inode refer to its old object again, if that still exists. The object at
+ * the new key is not deleted: it has overwritten the file that had that key (`partner`), or it is a conditional write
+ * that others may have read.
  */
 static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
 {
@@ -105,7 +106,8 @@ bool writeback_intent_needs_staging(struct writeback_item *t)
 bool writeback_intent_is_met(struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;
-    /* A publish keeps its uploaded data until it is done, since it may still be withdrawn. */
+    /* A file that is being published keeps its earlier upload until the publication is done, since that may still be
+     * cancelled. */
     const bool keeps_obsolete = row->intent == INTENT_MOVE && row->publishes;
     if (row->step || (row->obsolete_key.n && !keeps_obsolete && !text_equal(row->obsolete_key, t->wanted)))
         return false;

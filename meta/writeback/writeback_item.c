@@ -238,7 +238,8 @@ struct rec_writeback_object writeback_item_object_at(const struct writeback_item
 void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_object o)
 {
     t->inode.writeback_flags &= ~(uint32_t)MARK_TWIN;
-    if (t->row.predecessor == t->inode.id) /* the inode was to inherit from its former obsolete object */
+    /* The inode was to inherit headers from the obsolete object that this call replaces. */
+    if (t->row.predecessor == t->inode.id)
         t->row.predecessor = 0;
     t->row.obsolete_key = o.key;
     t->row.obsolete_etag = o.etag;

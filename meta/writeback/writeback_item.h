@@ -47,18 +47,19 @@
 /* The rows that one scan reads. This is generous, since the database still has the rows that were removed lately. */
 #define WRITEBACK_SCAN_PAGE 1024u
 
-/* Keys of the table writeback: 'm', attachment be32, keyspace u8, a be64, b be64. Each comment gives a and b, then the value. */
+/* Keys of the table writeback: 'm', attachment be32, keyspace u8, a be64, b be64. The comment of a keyspace says what a
+ * and b are, and then what the row holds. */
 enum writeback_keyspace {
-    KEYSPACE_ITEM,    /* 0, inode: the writeback row of a queued inode */
-    KEYSPACE_DUE,     /* writeback_due_ns, inode: the upload queue, sorted by due time */
-    KEYSPACE_MOVE,    /* 0, inode of a renamed directory: the name of the last child that was queued */
-    KEYSPACE_CLAIM,   /* two hashes of a key: the inode that has reserved (claimed) that key */
-    KEYSPACE_BLOCKER, /* start time, inode of a large upload: its failed attempts */
+    KEYSPACE_ITEM,    /* key (0, inode): the writeback row of a queued inode */
+    KEYSPACE_DUE,     /* key (writeback_due_ns, inode): the upload queue, sorted by due time */
+    KEYSPACE_MOVE,    /* key (0, inode of a renamed directory): the name of its last queued child */
+    KEYSPACE_CLAIM,   /* key (two hashes of an object's key): the inode that has reserved that object key */
+    KEYSPACE_BLOCKER, /* key (start time, inode of a large upload): the number of its failed attempts */
     /* KEYSPACE_BELOW and KEYSPACE_TARGET exist only with writeback_goes_first(). Their rows have *path keys*: a be32
      * hash for each directory above the store's key precedes a and b. */
     KEYSPACE_BELOW,       /* a copy of KEYSPACE_CLAIM with path keys, for searches by directory */
-    KEYSPACE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
-    KEYSPACE_STAGED = 12, /* 0, inode: an unpublished file that may have written blocks. In all modes */
+    KEYSPACE_TARGET,      /* key (two hashes of an object's key): the inode that is being moved there */
+    KEYSPACE_STAGED = 12, /* key (0, inode): an unpublished file that may have written blocks. In all modes */
     /* These keyspaces exist only in mode fs below feature level 13. ledger_convert.c deletes their rows. */
     KEYSPACE_INDEX,
     KEYSPACE_MEMBER = 16,
@@ -67,12 +68,12 @@ enum writeback_keyspace {
     KEYSPACE_PAST,
     KEYSPACE_DOUBT,
     /* These keyspaces exist only with writeback_has_ledger(). */
-    KEYSPACE_INBOX = 32, /* unrecorded_ns, inode: a change that has no entry yet */
-    KEYSPACE_KEY,        /* two hashes of a key: the key's row, a struct meta_ledger_key */
-    KEYSPACE_ENTRY,      /* inode, number: a row ledger_entry */
+    KEYSPACE_INBOX = 32, /* key (unrecorded_ns, inode): a change that has no ledger entry yet */
+    KEYSPACE_KEY,        /* key (two hashes of an object's key): a struct meta_ledger_key */
+    KEYSPACE_ENTRY,      /* key (inode, number of the entry): a struct meta_ledger_entry */
     KEYSPACE_ORDER,      /* the entries by rank and directory: ledger/ledger_rows.c */
     KEYSPACE_ENTRY_DUE,  /* the queue of the entries that are not writes */
-    KEYSPACE_COUNTS,     /* 0, 0: the row ledger_counts */
+    KEYSPACE_COUNTS,     /* key (0, 0): the ledger's counts, a row ledger_counts */
 };
 #define WRITEBACK_ATTACHMENT_PREFIX 5u
 #define WRITEBACK_KEYSPACE_PREFIX   6u
@@ -90,21 +91,23 @@ enum writeback_mark {
     MARK_OVERWRITE = 256,     /* the user has run cv sync retry --overwrite */
     MARK_TOO_DEEP = 512,      /* a directory that keeps its key, since a key below it is too long to record */
     MARK_FULL = 1 << 24,      /* The cache is full, so the file's writer waits for its upload: writeback_space.c */
-    MARK_SPILLS = 1 << 25,    /* the file has outgrown the cache (MARK_FULL) since it was opened */
+    MARK_SPILLS = 1 << 25,    /* a full cache has forced its upload (MARK_FULL) since the file was opened */
     MARK_FAILED = 1 << 26,    /* a write to the file failed */
     MARK_HELD = 1 << 27,      /* writers must not change what the running upload reads: writeback_hold.c */
     MARK_TRUNCATED = 1 << 16, /* a handle has emptied the file, and may still be writing */
     /* These marks are used only with writeback_goes_first(). */
     MARK_INTENT = 1024,             /* the inode's writeback row has an intent */
-    MARK_DOUBTED = 8192,            /* an intent was withdrawn: the store is to be listed again */
+    MARK_DOUBTED = 8192,            /* an intent was cancelled, so the store must be listed again */
     MARK_CONFLICT_REPORTED = 32768, /* a close or fsync has failed with the row's conflict: rw_conflict.c */
     MARK_UNFINALIZED = 1 << 30, /* the file's content has changed since it was last finalized: writeback_finalize.c */
     /* These marks are used in all modes. */
-    MARK_SAME = 2048,       /* the inode's step writes the same data and attributes that its object has */
-    MARK_TWIN = 4096,       /* the inode's obsolete object equals its object, unless a failed delete has taken effect */
-    MARK_EMPTIED = 16384,   /* a bucket may show this directory only through keys that are being deleted */
-    MARK_CHANGES = 1 << 17, /* MARK_CHANGE_BITS are valid */
-    MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
+    MARK_SAME = 2048, /* the inode's step writes the same data and attributes that its object has */
+    /* The obsolete object is an identical copy of the inode's object, unless a deletion that seemed to fail has removed
+     * it. */
+    MARK_TWIN = 4096,
+    MARK_EMPTIED = 16384,        /* a bucket may show this directory only through keys that are being deleted */
+    MARK_CHANGES = 1 << 17,      /* MARK_CHANGE_BITS are valid; otherwise all attributes count as changed */
+    MARK_CHANGE_BITS = 63 << 18, /* the attributes set since the inode was queued (enum writeback_change) */
 };
 #define MARK_CHANGES_SHIFT 18
 #define MARK_DESCRIBED     (1u << 31) /* the inode's object record (wire/objects.h) has changed since it was queued */

@@ -58,8 +58,8 @@ void writeback_record_owe(struct run *u, const struct meta_inode *i)
 }
 
 /*
- * Content-Encoding is dropped if a full cache has uploaded the file to a staging key. The worker assumes that the bytes
- * it copies still have the record's encoding, but that object may be all new.
+ * This omits Content-Encoding if the file was uploaded to a staging key to free a full cache. The worker would assume
+ * that the bytes it copies from there still have the old record's encoding, but they may be entirely new content.
  */
 int writeback_record_headers_read(const struct writeback_item *t, struct buf *out)
 {

@@ -263,9 +263,9 @@ static int move_to_end(struct changes *c, struct text name, struct buf *names)
 }
 
 /*
- * Does the change fit the limits of a task? A store or an older master may have left the inode above the limit. Then
- * its values can still shrink, or be set to a size that version 0.3 uploaded, as long as all unsaved changes fit into
- * one task.
+ * Would all extended attributes still fit into a task after this change? An import or an older master may have left the
+ * inode above that limit. Then a value may still shrink, or be set to at most OTHER_BYTES, which version 0.3 uploaded,
+ * provided that all unsaved changes fit into one task.
  */
 static bool has_space(const struct xattrs *all, struct text waiting, struct text name, const struct text *old,
                       const struct text *value)
@@ -333,8 +333,8 @@ static int await_store(const struct run *u, const struct meta_inode *i)
 }
 
 /*
- * Does the inode's object have all attributes except the changed ones? It may not if a full cache uploaded it for a new
- * file. Returns 1 or 0.
+ * Does the inode's object already have all extended attributes that are not listed as changed? It may lack them if it
+ * is the upload of a new file that only served to free a full cache. Returns 1 or 0.
  */
 static int object_has_others(struct run *u, const struct meta_inode *i)
 {
@@ -363,9 +363,9 @@ int writeback_xattr_heir_read(struct run *u, const struct meta_inode *replaced, 
 }
 
 /*
- * The changed names stay listed if a later step may need them again. After a step to a staging key or for an intent,
- * the inode can return to its previous object. With a new object record, each step starts from the attributes in that
- * record.
+ * The list of changed attribute names is kept if a later step may need it again. That is so after a step to a staging
+ * key or for an intent, since the inode can return to its previous object. It is also so if the inode has a new object
+ * record, since each step then applies the changes to the attributes in that record.
  */
 int writeback_xattr_saved_read(const struct writeback_item *t, struct writeback_xattr_change *change)
 {
@@ -398,7 +398,8 @@ static void packing_fini(struct packing *p)
     buf_fini(&p->names);
 }
 
-/* Adds the attribute to the task's list, and returns whether it fits. The attribute loses its value, so that it is packed once. */
+/* Adds the attribute to the task's list if it fits, and returns whether it did. This clears x->value, so that the
+ * attribute is not added twice. */
 static int pack(struct packing *p, struct rec_writeback_xattr *x, size_t limit)
 {
     const bool fits = p->list->n + x->value.n <= limit;
@@ -436,7 +437,8 @@ static int pack_others(struct packing *p, const struct xattrs *all)
     return 0;
 }
 
-/* Adds the names of the changed attributes to the task. The name XATTR_CHANGES among them only keeps the list from being empty. */
+/* Adds the list of changed attribute names to the task, as the value of the pseudo-attribute XATTR_CHANGES. That name
+ * may also be put into the list, only so that the list is not empty. */
 static int pack_names(struct packing *p, bool replaces_all)
 {
     int r = add_name(&p->names, p->sets_all ? ANY_NAME : TEXT(XATTR_CHANGES));
@@ -444,8 +446,8 @@ static int pack_names(struct packing *p, bool replaces_all)
     return r < 0 ? r : pack(p, &x, SIZE_MAX);
 }
 
-/* Does the new object start with the attributes against which the changed names were recorded? If not, the task must
- * set all attributes. */
+/* Will the new object inherit the extended attributes that the inode had before its listed changes, so that the task
+ * need only send those changes? If not, the task must set all attributes. */
 static bool builds_on_previous(const struct writeback_item *t, const struct rec_writeback_task *task,
                                const struct changes *c)
 {

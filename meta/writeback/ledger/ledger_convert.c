@@ -95,8 +95,9 @@ static int delete_rows(struct ledger *l, enum writeback_keyspace keyspace)
 }
 
 /*
- * Runs the next part of the conversion. The old queue does not say which names a directory has had. So its renames are
- * expanded before the first request.
+ * Runs the next part of converting a write-back queue of an older feature level into a ledger. That queue does not
+ * record the former names of a directory. So the children of all renamed directories are queued before the ledger sends
+ * its first request to the store.
  */
 int ledger_convert(struct ledger *l)
 {

@@ -6,10 +6,10 @@
 #include "meta/lease/meta_delegation.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
-/* If the listing of a renamed directory brings no name for this long, the rename stalls and lets other entries pass. */
+/* If the listing of a renamed directory brings no name for this long, other entries stop waiting for the rename. */
 #define LISTING_NS (10000 * WRITEBACK_MS)
 #define LISTED_MS  10u  /* between checks of a directory that is being listed */
-#define NAMES_MAX  256u /* one request puts about this many names into the inbox */
+#define NAMES_MAX  256u /* one request queues about this many children of renamed directories */
 
 static int entry_again(struct ledger *l, struct ledger_entry *e, uint64_t due_ns)
 {
@@ -61,8 +61,8 @@ static int await_listing(struct ledger *l, struct ledger_entry *e, const struct 
 }
 
 /*
- * Ends the entry of a renamed directory, once the ledger has recorded the inbox up to the last page of children. That
- * includes the names that left the directory before that page.
+ * Ends the entry of a directory's rename after all its children were put into the inbox. The entry stays until the
+ * ledger has made entries for all changes up to that moment, including those of names that left the directory earlier.
  */
 static int end_rename(struct ledger *l, struct ledger_entry *e)
 {
@@ -80,9 +80,9 @@ static int end_rename(struct ledger *l, struct ledger_entry *e)
 }
 
 /*
- * Queues the next children of a renamed directory. A rename in a closed generation waits until the generations are
- * reopened (rule G2). Otherwise its children would get open entries, and the entries that wait for the rename would
- * overtake them.
+ * Queues the next children of a renamed directory. If the rename's entry is in a closed generation, it first waits
+ * until that generation is reopened (rule G2). Otherwise the children would join the later, open generation, and the
+ * closed entries that wait for the rename would reach the store before the children.
  */
 int ledger_advance_rename(struct ledger *l, struct ledger_entry *e, struct ledger_expansion *x)
 {

@@ -26,8 +26,10 @@
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define PATIENCE_NS (5000 * WRITEBACK_MS) /* a cutoff waits this long for a pause in changes */
-#define REST_SHARE  10 /* after a reopening, the next cutoff waits this many times as long as the reopening took */
+/* The longest wait for a pause in removals before the open generation is closed. */
+#define PATIENCE_NS (5000 * WRITEBACK_MS)
+/* After a reopening, no generation is closed for this many times as long as the reopening took. */
+#define REST_SHARE 10
 
 static uint32_t closed_count(const struct ledger *l)
 {
@@ -46,8 +48,9 @@ static bool may_end_generation(const struct ledger *l)
 }
 
 /*
- * Are the closed generations stuck, so that they must be reopened (rule G2)? A waiting entry counts as idle until the
- * planner checks it again. So the result is false until all entries have been checked since a closed entry last ended.
+ * Can no write of the closed generations make progress, so that their entries must return to the open generation (rule
+ * G2)? A write that was waiting may be able to run once another entry has ended, but only its next check shows that. So
+ * the result is false until all entries have been checked since a closed entry last ended.
  */
 static bool must_reopen(const struct ledger *l)
 {
@@ -63,8 +66,8 @@ static bool must_reopen(const struct ledger *l)
 }
 
 /*
- * Clears the error of a dropped write's file. The error was about a key that the file has left, so its next attempt
- * need not wait.
+ * Call this after dropping a write's entry. If the file has another key by now, this clears its upload error, which was
+ * about the dropped key. So the upload to the new key need not wait for the pause after an error.
  */
 static void forget_failure(struct ledger *l, const struct ledger_entry *dropped)
 {
@@ -77,8 +80,8 @@ static void forget_failure(struct ledger *l, const struct ledger_entry *dropped)
 }
 
 /*
- * Moves a closed entry to the open generation, or drops it if it is outdated. A flush that waited for an outdated entry
- * now waits for its successor (G3).
+ * Moves an entry from a closed generation to the open one. If its key has a newer entry, it is dropped instead, and a
+ * flush that waited for it now waits for that newer entry (rule G3).
  */
 static void reopen_entry(void *ledger, struct ledger_entry *e)
 {

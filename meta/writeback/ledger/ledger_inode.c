@@ -44,7 +44,8 @@ static bool step_is_wanted(const struct writeback_item *t, const struct ledger_e
     return e->id.number == row->step_entry || (row->upload_id.n && row->step_overwrites && e->row.kind != KIND_MARKER);
 }
 
-/* Repeats or checks an unfinished step. By K2, nothing else happens to the step's key until its outcome is known. */
+/* Repeats an unfinished step, or checks whether it took effect. No other request may use the step's key until its
+ * outcome is known (rule K2). */
 static int continue_step(struct ledger *l, struct writeback_item *t, struct ledger_entry *e)
 {
     if (t->row.running) { /* the worker's lease is over */
@@ -98,7 +99,8 @@ static int await_finalization(struct ledger *l, struct writeback_item *t)
         return record_again(l, t);
     }
     if (writeback_is_abandoned(l->u, i) || (i->writeback_flags & MARK_FAILED && !writeback_waits_for_close(t)))
-        /* rules S2 and S3 of writeback_finalize.c. */
+        /* The content is incomplete, since its writer has gone or a write() has failed. So it is not uploaded (rules S2
+         * and S3 of writeback_finalize.c). */
         return t->row.step ? check_step(l, t) : ledger_block(l, t, CV_WRITE_FAILED);
     if (!l->u->dry && writeback_is_overdue(t))
         writeback_await_rewrite(t);
@@ -170,8 +172,8 @@ static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_s
     const bool has_spilled = is_draft && i->nlink && i->writeback_flags & MARK_SPILLS && !writeback_is_unsaved(t);
     if (has_successor && !writeback_original_of(t).key.n)
         return l->error ?: writeback_leave_chain(u, i->id, !u->dry) ?: LEDGER_PASSED;
-    /* Stay queued while a successor must inherit from the inode, or while the copy for the trash still needs new
-     * headers. Only the inode's writeback row records that. */
+    /* Stay queued while the file that overwrote this one has yet to inherit its headers, or while this file's copy for
+     * the trash still needs new headers. Only the writeback row records that, and leaving the queue deletes it. */
     if (has_successor || (i->trashed_ns && t->row.headers && t->at.key.n && !writeback_is_staging_key(t->at.key)))
         return keep_queued_as_saved(l, t);
     if (has_spilled && (i->flags & (INODE_DIRTY | INODE_HAS_INLINE)) == INODE_DIRTY)
@@ -190,8 +192,8 @@ static int finish_removed(struct ledger *l, struct writeback_item *t, bool has_s
 }
 
 /*
- * Handles a failed copy to a staging key. The entry that needs the copy begins the next attempt. An archived object
- * cannot be copied, so it leaves the trash.
+ * Handles a failed copy of an object to a staging key. This wakes the entry that is to replace or delete the object,
+ * which tries the copy again. An archived object cannot be copied, so its file is deleted from the trash instead.
  */
 static int retry_staging(struct ledger *l, struct writeback_item *t)
 {

@@ -90,8 +90,8 @@ static bool is_open(struct ledger *l, struct writeback_item *t, const struct led
 }
 
 /*
- * Lists a queued inode. Until the ledger has recorded the inode, its line also stands for its former key, and for all
- * keys below that.
+ * Adds a queued inode to the list of unsaved changes. A moved or removed inode that is still in the inbox has no
+ * entries yet for its former key and the keys below that, so it is listed in their place.
  */
 static void list_item(struct listing *s, struct writeback_item *t)
 {

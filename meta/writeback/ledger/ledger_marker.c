@@ -34,9 +34,10 @@
 /* --- S5: a version that its program has emptied --------------------------------------------------------------------- */
 
 /*
- * May a reader of the store need the version that a truncation has destroyed? A marker may refer to that version if it
- * was written between the version's finalization and the truncation. A later marker shows that the job goes on without
- * this file. Without a later marker, a large file may be a checkpoint that is being saved again.
+ * A truncation to zero has destroyed the version of a file that e was to upload. May a reader of the store need that
+ * version? Yes, if a marker such as _SUCCESS was written after the version and before the truncation, since the marker
+ * may refer to it. Also yes for a large file, which may be a checkpoint that is being saved again, unless a marker
+ * after the truncation shows that the job goes on without it.
  */
 static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t emptied_ns)
 {
@@ -72,7 +73,8 @@ bool ledger_may_give_up(struct ledger *l, struct writeback_item *t, const struct
 
 /* --- W7 and W8: directories whose content is replaced --------------------------------------------------------------- */
 
-/* Returns the scope that the marker's name gives it. W4 may have widened the scope in the marker's entry. */
+/* Returns the scope that follows from the marker's name. The scope in its entry may be one directory wider
+ * (widen_marker_scope()). */
 static struct text own_scope(const struct ledger *l, const struct ledger_entry *marker)
 {
     struct text scope = {marker->row.key.p, marker->row.scope_bytes};
@@ -80,8 +82,8 @@ static struct text own_scope(const struct ledger *l, const struct ledger_entry *
     return scope;
 }
 
-/* Would the write make the old marker untrue, by putting new data beside it? A pointer such as `latest` stays true,
- * unless its whole directory was replaced. */
+/* Would this write put new data beside an old marker in the store, which would then falsely declare that data complete?
+ * A marker that only names a checkpoint, such as `latest`, stays true unless its whole directory was replaced. */
 static bool invalidates_marker(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e,
                                const struct ledger_entry *marker)
 {
@@ -122,8 +124,8 @@ bool ledger_find_old_marker(struct ledger *l, struct writeback_item *t, const st
 }
 
 /*
- * Can the marker reach the store before the writes in `scope`? The marker may have a higher rank than those writes. So
- * this follows its chain of waits, to rule out a deadlock.
+ * Can the marker be uploaded before the writes in `scope`, so that those writes can wait for it without a deadlock? To
+ * find out, this follows the chain of entries that the marker waits for.
  */
 static bool can_arrive(struct ledger *l, const struct ledger_entry *marker, struct text scope)
 {
@@ -164,8 +166,8 @@ static bool is_exchanged(struct ledger *l, const struct ledger_entry *moved, str
     return true;
 }
 
-/* The old marker stays while a complete checkpoint is on its way to the store. That is either the old checkpoint under
- * its new name, or a newer one in a sibling directory. */
+/* A removed marker stays in the store until another complete checkpoint that is on its way has arrived, so that the
+ * store keeps one. That may be the old checkpoint under its new name, or a newer one in a sibling directory. */
 bool ledger_needs_old_marker(struct ledger *l, const struct ledger_entry *e, const struct ledger_entry *marker)
 {
     struct ledger_ref ids[LEDGER_COVERING_MAX];

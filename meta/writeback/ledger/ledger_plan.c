@@ -40,8 +40,8 @@
 #define POLL_MAX_NS (10000 * WRITEBACK_MS)
 #define POLL_GAP_NS (WRITEBACK_MS / 2) /* the least average time between two checks of old entries, however many wait */
 #define POLL_SHARE  8
-#define CLASHES_MAX 32u                 /* one visit marks at most this many clashing deletions */
-#define GOES_ON     (LEDGER_PASSED + 1) /* a part of a visit has found nothing to do, so the next part runs */
+#define CLASHES_MAX 32u                 /* one visit gives ENTRY_CLASHES to at most this many deletions */
+#define GOES_ON     (LEDGER_PASSED + 1) /* result of a check within a visit: nothing to do, so run the next check */
 
 /* The subject of a visit: a deletion, a write with its inode, or an inode alone. */
 struct visit {
@@ -107,8 +107,8 @@ static int wait_for_entry(struct visit n, const struct ledger_entry *found)
 }
 
 /*
- * Postpones the entry if it has to wait for another one (W1 to W6). A change that is older than the entry and still in
- * the inbox may be one that it has to wait for.
+ * Postpones the entry if another entry must reach the store first (rules W1 to W6 of ledger_wait.c). It also waits
+ * while an older change is still in the inbox, since that change may become such an entry.
  */
 static int await_order(struct visit n)
 {
@@ -313,8 +313,9 @@ static bool note_clashes_below(struct ledger *l, const struct ledger_entry *dir)
 }
 
 /*
- * Does a new marker follow this marker's deletion at the same key? A cutoff can fall between `rm latest` and the next
- * `latest`. Then the store keeps the old marker and its data, until the generations are reopened (rule G2).
+ * Is e the deletion of a marker that the job has since written again in the same directory? That happens if a
+ * generation is closed between `rm latest` and the next `latest`. The deletion then waits until the generations are
+ * reopened (rule G2), so the store keeps the old marker and its data.
  */
 static bool marker_is_back(struct ledger *l, const struct ledger_entry *e, const struct ledger_key *k)
 {
@@ -347,7 +348,7 @@ int ledger_advance_deletion(struct ledger *l, struct ledger_entry *e)
 
 /*
  * Postpones a write until the removed keys that block its path are deleted, such as the file `a` before `a/b` (rule
- * K5). Such a deletion has a higher rank, but from now on it waits for no write. So no deadlock arises.
+ * K5). Deletions normally wait for writes. These deletions stop doing so, which avoids a deadlock.
  */
 static int clear_clashes(struct visit n)
 {
@@ -376,8 +377,9 @@ static int await_deletion(struct visit n, struct ledger_entry *deletion)
 }
 
 /*
- * Postpones a write until a removed marker is deleted from the store (rule W7). m is the first entry at the marker's
- * key. If a new marker has replaced the deletion's entry, this function sends the request to delete.
+ * Postpones a write until a marker that the user has removed is deleted from the store, so that the marker never stands
+ * beside newer data (rule W7). m is the first entry at the marker's key. If m is already the write of a new marker, no
+ * entry would delete the old one, so this function sends that request itself.
  */
 static int delete_old_marker(struct visit n, struct ledger_entry *m)
 {
@@ -408,9 +410,10 @@ static int delete_old_marker(struct visit n, struct ledger_entry *m)
 }
 
 /*
- * Postpones a write until the old marker that it would make untrue has left the store (W7). It also waits for a rename
- * whose children are not all queued, which may show that the directory has been replaced. A removal that is still in
- * the inbox may show the same, since a file is recorded under its present path.
+ * Postpones a write until the store has deleted a removed marker that would falsely declare the new data complete (rule
+ * W7). A write that may replace something also waits while the children of a renamed directory above it are being
+ * queued, since they may reveal such a marker. While older changes are still in the inbox, any write may replace
+ * something: one of them may be the removal of the directory that had this path.
  */
 static int await_old_marker(struct visit n, const struct ledger_key *k)
 {
@@ -465,8 +468,9 @@ static int await_old_files(struct visit n, const struct ledger_key *k)
 /* --- writes --------------------------------------------------------------------------------------------------------- */
 
 /*
- * Handles a write whose file has no finished version to send. A newer entry or a running writer will bring one. If a
- * newer entry has the key by then, reopening the generations drops this write (rule G2).
+ * Handles a write whose file has no finalized version to upload. A later entry, or a program that is still writing,
+ * will bring one. If the key gets a newer entry meanwhile, this write is dropped when the generations are reopened
+ * (rule G2).
  */
 static int lack_version(struct visit n)
 {
@@ -477,7 +481,7 @@ static int lack_version(struct visit n)
         writeback_inbox_add(n.l->u, i, true);
         return postpone(n, REASON_DELAY, 0);
     }
-    if (ledger_may_give_up(n.l, n.t, n.e)) { /* rule S5 of ledger_marker.c */
+    if (ledger_may_give_up(n.l, n.t, n.e)) { /* the file was emptied: drop the write (rule S5 of ledger_marker.c) */
         ledger_end(n.l, n.e);
         ledger_item_entry(n.l, n.t);
         ledger_item_put(n.l, n.t, writeback_item_front(n.t));
@@ -494,8 +498,8 @@ static int lack_version(struct visit n)
 }
 
 /*
- * Decides whether the store moves the object or copies it. A copy would cost the file its identity, so a write waits
- * until K6 can be decided.
+ * Decides whether the store renames a file by moving it, or by a copy and a deletion (rule K6). A copy would be a new
+ * file for the store. So the write waits until the ledger knows enough to tell whether a move is safe.
  */
 static int choose_move(struct visit n, struct ledger_step *s)
 {
@@ -520,8 +524,8 @@ static int check_key(const struct writeback_item *t, const struct ledger_entry *
 }
 
 /*
- * Blocks a write whose key the store cannot hold. No retry can help, so deletions do not wait for the write (W5). A
- * marker still protects the older checkpoint.
+ * Blocks a write whose key is invalid in the store. No retry can help, so deletions stop waiting for this write (rule
+ * W5). They do keep waiting for the write of a marker, so that the store does not lose the older checkpoint.
  */
 static int block_key(struct visit n, int error)
 {

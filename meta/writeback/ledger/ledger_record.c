@@ -61,8 +61,8 @@ static void remove_entry(struct ledger *l, struct ledger_key *k, struct ledger_e
 }
 
 /*
- * Does a flush wait for this deletion (rule G3)? It does if it waited for the file that had this key. The deletion
- * follows all writes, so the flush now waits for whatever replaces the file.
+ * Does a flush wait for this deletion (rule G3)? It does if the flush was waiting for the file when that was removed.
+ * Deletions run after writes, so the flush then also waits for any file that replaces the removed one.
  */
 static bool is_flushed(const struct ledger *l, const struct ledger_entry *e)
 {
@@ -140,8 +140,9 @@ static struct ledger_entry *add_entry(struct ledger *l, struct ledger_key *k, co
     return e;
 }
 
-/* Records that `marker`, with the entry e, takes the key of a marker that was removed from the directory `parent` (rule
- * W7). The new marker's directory may then need a temporary prefix. */
+/* Records that the new `marker`, with the entry e, replaces a marker that was removed from the directory `parent`. The
+ * old one may have to be deleted from the store before new data arrives (rule W7). If the whole directory was replaced,
+ * the new one may have to be uploaded under a temporary prefix. */
 static void note_succession(struct ledger *l, const struct writeback_item *marker, struct ledger_entry *e,
                             uint64_t parent)
 {
@@ -150,7 +151,8 @@ static void note_succession(struct ledger *l, const struct writeback_item *marke
         return;
     l->temp_prefix = marker->inode.parent;
     l->temp_prefix_since_ns = e->row.since_ns;
-    l->counters.removed_ns = max(l->counters.removed_ns, l->u->now_ns); /* A temporary prefix counts as a rename. */
+    /* Taking a temporary prefix is a rename, so the ledger's wait for a pause in renames begins again. */
+    l->counters.removed_ns = max(l->counters.removed_ns, l->u->now_ns);
 }
 
 /* Adds a deletion for a key that the inode has left, unless another file has already taken the key. */
@@ -170,14 +172,14 @@ static void leave_key(struct ledger *l, struct writeback_item *t, struct text ke
         return;
     struct ledger_entry *e = add_entry(l, k, &t->inode, false), rename;
     if (k->row.has_object && ledger_find_above(l, NULL, KINDS_RENAME, ledger_path_above(key), &rename))
-        /* For a flush (rule G3), the deletion is as old as the rename of the directory that made the inode leave the
-         * key. */
+        /* The inode left the key because a directory was renamed. So date the deletion back to that rename: a flush
+         * that began after the rename must wait for the deletion too (rule G3). */
         e->row.since_ns = min(e->row.since_ns, rename.row.since_ns);
     if (is_removed && e->row.kind == KIND_UNMARK) {
         e->row.flags |= ENTRY_REMOVED;
         e->row.version_ns = t->inode.parent;
     }
-    if (is_removed) /* if another file took the name, the deletion stays, to pass its times to the key's next write */
+    if (is_removed) /* if another file took the name, keep the deletion: that file's write takes over its times */
         drop_needless(l, k);
 }
 
@@ -374,8 +376,9 @@ static bool only_appends(struct ledger *l, const struct writeback_item *t, const
            (!first || (first->id.inode == i->id && ledger_is(first, KINDS_WRITE)));
 }
 
-/* Moves a log's closed entry to the open generation, because an outdated entry would stop all cutoffs (rule G1). If a
- * closed marker has the log in its scope, the entry stays and is hurried instead. */
+/* Moves the entry of a log file that has grown from a closed generation to the open one. Otherwise the key would have
+ * an entry in both, and no further generation could be closed (rule G1). If a marker of a closed generation has the log
+ * in its scope, the entry stays, and its upload is no longer delayed. */
 static void reopen_log(struct ledger *l, struct ledger_entry *old)
 {
     if (ledger_has_marker(l, old->row.key, l->counters.generation - 1))
@@ -446,9 +449,9 @@ static void record_directory(struct ledger *l, struct writeback_item *t, struct 
 }
 
 /*
- * Widens the scope of a marker beside a removed file. A job may pause in the middle of an rm -r. Then the marker of
- * that checkpoint lacks data, and must not be the newest one in the store. So it takes the directory above as its
- * scope, and waits for the next checkpoint.
+ * Handles a marker whose directory has lost a file before that file was uploaded. The job may be in the middle of an rm
+ * -r of this checkpoint, and an incomplete checkpoint must not become the newest one in the store. So the marker's
+ * scope grows to the directory above, which makes the marker wait for the next checkpoint's files.
  */
 static void widen_marker_scope(struct ledger *l, const struct ledger_entry *removed, uint64_t removed_ns)
 {
@@ -466,7 +469,8 @@ static void widen_marker_scope(struct ledger *l, const struct ledger_entry *remo
 }
 
 /*
- * Keeps a flush waiting (G3) for a file that was finished before a flush, and removed before it got an entry. Its
+ * Handles a file that was finished before a flush began, and removed before it got an entry. This backdates its key's
+ * last entry, or adds a deletion, so that the flush waits for whatever replaces the file (rule G3). The file's
  * directory may be gone, too.
  */
 static void keep_flush_waiting(struct ledger *l, struct writeback_item *t, struct scratch *s)
@@ -531,7 +535,7 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
 
 /* --- the inbox ------------------------------------------------------------------------------------------------------ */
 
-/* Was a directory above this one renamed, without this directory having been queued for that yet? */
+/* Has this directory's path changed because a directory above it was renamed, while it is not yet queued as moved? */
 static bool is_left_behind(struct ledger *l, uint64_t directory)
 {
     struct writeback_item t;

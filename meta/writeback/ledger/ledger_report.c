@@ -88,8 +88,9 @@ static bool is_cancelled(const struct ledger *l, const struct writeback_item *t,
 }
 
 /*
- * Does the inode keep its present object, and not take the new one (K4)? A directory keeps its key while those of its
- * children are relative to it.
+ * Must the inode go on referring to its present object, rather than to the object o that was just written (rule K4)? A
+ * file must if the present object has bytes that o lacks. A directory must while its children store their keys relative
+ * to its key.
  */
 static bool keeps_object(const struct writeback_item *t, struct rec_writeback_object o)
 {
@@ -232,7 +233,8 @@ static uint64_t record_refusal(struct ledger *l, struct writeback_item *t, struc
     }
     t->row.conflict |= conflict && !is_moot;
     t->row.staging_failed = stages;
-    if (!msg->error && t->row.step_checked) /* pause, so that the entry that had this step ended can go first */
+    /* Another entry may have had this step cancelled: pause, so that it runs first. */
+    if (!msg->error && t->row.step_checked)
         return l->u->now_ns + WRITEBACK_DELAY_NS;
     return is_moot || (conflict && may_overwrite && !t->row.overwrites) ? writeback_item_front(t)
                                                                         : writeback_report_error(t);
@@ -278,7 +280,7 @@ static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
     ledger_item_put(l, t, l->news ? step_ended(l, t, msg) : l->u->now_ns + ledger_fence_ns(l));
     const bool is_taken_back = e && t->row.error && t->at.key.n && text_equal(t->at.key, t->row.known_key) &&
                                !text_equal(e->row.key, t->at.key);
-    /* Stall the entry, so that a reopening (rule G2) can drop it if it is outdated. */
+    /* Mark the entry as failed. If its key has a newer entry, reopening the generations can then drop it (rule G2). */
     if (e && e->exists && (ledger_has_failed(t) || is_taken_back))
         ledger_stall(e);
     if (ledger_reserve(l, 1, PUT_NAME_BYTES + xattrs.row.n))

@@ -18,7 +18,8 @@ int ledger_give_deletion(struct ledger *l, struct ledger_entry *e, struct ledger
                                       .flags = k->row.task_id || e->row.attempts ? WRITEBACK_AGAIN : 0,
                                       .lease_ms = (uint32_t)l->options->fence_ms,
                                       .key = k->key,
-                                      .expect = ledger_key_object(k), /* K1: the request is conditional */
+                                      /* Fail if another program has changed the object (rule K1). */
+                                      .expect = ledger_key_object(k),
                                       .mode = k->directory ? S_IFDIR : S_IFREG,
                                       .begun_ns = l->u->now_ns};
     ledger_assert(l,

@@ -144,7 +144,7 @@ uint32_t ledger_order_read(struct ledger *l, const struct ledger_range *range, u
         n = index_key(l, range->after->id, &range->after->row, INDEX_ORDER, key).n;
         key[n++] = 0;
     } else if (range->only_clashes) {
-        key[n++] = 0x80; /* the top bit of the inverted ledger_entry_order() */
+        key[n++] = 0x80; /* skip to the deletions with ENTRY_CLASHES, whose index keys have the top bit set here */
     }
     return index_read(l, key_of(key, n), prefix_n, most, ret, NULL, range->skips_passable ? SCAN_PAGE : 0);
 }

@@ -58,22 +58,25 @@ enum ledger_kind {
 enum ledger_entry_flag {
     ENTRY_DIRECTORY = 1,
     ENTRY_HAS_BYTES = 2,  /* `data` is the content of a small marker */
-    ENTRY_RENAMED = 4,    /* the file itself was renamed to this key */
+    ENTRY_RENAMED = 4,    /* the file itself was renamed to this key, not a directory above it */
     ENTRY_AWAITED = 8,    /* another entry waits for this one */
-    ENTRY_IDLE = 16,      /* a write that has failed or is waiting (rule G2) */
+    ENTRY_IDLE = 16,      /* a write that has failed or is waiting, so its generation may be stuck (rule G2) */
     ENTRY_TOO_LONG = 32,  /* the entry's key is only the start of its path */
-    ENTRY_EXPANDED = 64,  /* a directory's rename that had put all its children into the inbox by changed_ns */
+    ENTRY_EXPANDED = 64,  /* a directory's rename whose children were all in the inbox at changed_ns */
     ENTRY_CARRIED = 128,  /* the file got this key because a directory above it was renamed */
     ENTRY_CLASHES = 256,  /* a deletion that frees a path for a write (rule K5). It is queued in generation 0 */
     ENTRY_GUARDED = 512,  /* a write below a private directory that the store may lack (W3) */
-    ENTRY_APPENDS = 1024, /* the version is the key's object plus less than 4 MiB */
+    ENTRY_APPENDS = 1024, /* the version to upload only appends less than 4 MiB to the key's object */
     ENTRY_REMOVED = 2048, /* the user has removed the marker that the store has at this key, or renamed it away (W7) */
-    ENTRY_SWAPPED = 4096, /* with ENTRY_REMOVED: the new marker lies in another directory of the same name */
-    ENTRY_TEMP_PREFIX = 8192, /* a stalled rename that stands for a temporary prefix: ledger_temp_prefix.c */
+    ENTRY_SWAPPED = 4096, /* with ENTRY_REMOVED: the marker's directory was replaced by another of that name */
+    /* No real rename: markers and flushes wait for it while the directory is uploaded under a temporary prefix. */
+    ENTRY_TEMP_PREFIX = 8192,
 };
 
-#define LEDGER_PASSABLE   1u /* deletions do not wait for this order_ns: a log, temporary prefix or impossible key */
-#define LEDGER_LOG_BYTES  (1u << 20) /* the least size of a log: a smaller file costs little to send again */
+/* The order_ns of an entry that deletions do not wait for: that of a log file, of a temporary prefix, or of a key that
+ * the store cannot hold. */
+#define LEDGER_PASSABLE   1u
+#define LEDGER_LOG_BYTES  (1u << 20) /* a smaller file does not count as a log, since it costs little to send again */
 #define LEDGER_CLOSED_MAX 16u        /* the most generations that can be closed */
 /* The index distinguishes this many levels of directories. Deeper ones count as one, which only adds waits. */
 #define LEDGER_DEPTH_MAX 56u
@@ -105,7 +108,7 @@ struct ledger_key {
 struct ledger_generation {
     uint64_t number;
     uint64_t due_from_ns; /* none of the generation's rows in KEYSPACE_ENTRY_DUE is earlier */
-    uint64_t active;      /* writes that are neither idle nor sparse */
+    uint64_t active;      /* how many of its writes have neither ENTRY_IDLE nor KIND_SPARSE */
     uint64_t counts[KIND_COUNT];
 };
 
@@ -151,12 +154,13 @@ static inline bool ledger_is_awaited(const struct ledger *l, const struct ledger
 {
     return ledger_is_closed(l, e) || e->row.flags & ENTRY_AWAITED;
 }
-/* Is the entry the write of a log (W5)? A log has the kind of a sparse file, for which only markers wait. */
+/* Is the entry the write of a log file? It is stored as KIND_SPARSE, so that small files and deletions do not wait for
+ * it (rules W4 and W5). Markers do. */
 static inline bool ledger_is_log(const struct ledger_entry *e)
 {
     return e->row.kind == KIND_SPARSE && e->row.flags & ENTRY_APPENDS;
 }
-/* Marks a write that another entry waits for. From now on, a log counts as a small file. */
+/* Marks a write that another entry waits for. The write of a log file becomes an ordinary KIND_SMALL. */
 static inline void ledger_need(struct ledger_entry *e)
 {
     if (ledger_is_log(e)) {
@@ -209,8 +213,8 @@ static inline void ledger_stall(struct ledger_entry *e)
     e->row.kind = e->row.kind == KIND_LARGE ? KIND_SMALL : e->row.kind;
     e->row.flags |= ENTRY_IDLE;
 }
-/* Returns the entry's sort key among those of its kind. Deletions with ENTRY_CLASHES get the lowest, so KEYSPACE_ORDER,
- * which inverts the key, lists them last. */
+/* Returns the entry's sort key among the entries of its kind. Deletions with ENTRY_CLASHES get the lowest values. The
+ * index KEYSPACE_ORDER sorts in descending order, so it lists them last. */
 static inline uint64_t ledger_entry_order(const struct meta_ledger_entry *e)
 {
     return e->order_ns | (e->flags & ENTRY_CLASHES ? 0 : 1ull << 63);
@@ -223,8 +227,9 @@ static inline bool ledger_ok(struct ledger *l, int r)
 }
 
 /*
- * Returns the result of a dry run through many transactions: -CV_NOT_PREPARED to fetch more rows, or 0. Fetching stops
- * at half of the rows that a request may read, since the first transactions have their rows by then.
+ * Returns the result of a dry run that spans many transactions: -CV_NOT_PREPARED to fetch the missing rows, or 0 to
+ * begin the real run. Fetching stops at half of the request's limit on rows, since the first transactions have their
+ * rows by then. It goes on beyond that if a real run has already been sent back for missing rows.
  */
 static inline int ledger_dry_result(const struct run *u)
 {
@@ -243,7 +248,8 @@ void ledger_begin(struct ledger *l);
 bool ledger_reserve(struct ledger *l, uint32_t rows, uint64_t bytes);
 int ledger_commit(struct ledger *l); /* returns l->error */
 
-/* ledger_key() adds a key's row to the transaction. A peek only reads a copy, and takes no place in the transaction. */
+/* ledger_key() loads a key's row into the transaction, which can then change it. ledger_key_peek() only reads a copy,
+ * and uses none of the transaction's few slots. */
 struct ledger_key *ledger_key(struct ledger *l, struct text key, bool directory);
 bool ledger_key_peek(struct ledger *l, struct text key, bool directory, struct ledger_key *ret);
 struct ledger_entry *ledger_entry(struct ledger *l, struct ledger_ref id); /* NULL: no such entry */
@@ -310,7 +316,8 @@ struct ledger_covering {
 bool ledger_next_covering(struct ledger *l, struct ledger_covering *c, struct ledger_entry *ret);
 /* Is the key in the scope of a marker of this generation or an earlier one? */
 bool ledger_has_marker(struct ledger *l, struct text key, uint32_t generation);
-/* Must e wait for another entry (rules W1 to W5 of ledger_wait.c)? *ret gets that entry. */
+/* Must another entry reach the store before e, as data must before its marker (rules W1 to W5 of ledger_wait.c)? *ret
+ * gets that entry. */
 bool ledger_waits(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret);
 /* Must all deletions of the generation wait for a write? This is the part of rule W5 that is the same for all
  * deletions. */
@@ -318,7 +325,8 @@ bool ledger_deletions_wait(const struct ledger *l, uint32_t generation);
 /* Do the entries describe a state that the attachment really had? That is not certain while older changes are still in
  * the inbox or in a delegated directory. */
 bool ledger_is_called_in(const struct ledger *l);
-/* Returns 0 if changes have paused (rule W6), or else when to check again. */
+/* Returns 0 if removals and renames have paused and the ledger knows all earlier changes, so that markers and deletions
+ * of the open generation may run (rule W6). Otherwise returns when to check again. */
 uint64_t ledger_quiet_at(const struct ledger *l);
 /* May the store move the object from `source`, and not copy it (rule K6 of ledger_plan.c)? */
 bool ledger_may_move(struct ledger *l, const struct ledger_entry *e, struct text source);

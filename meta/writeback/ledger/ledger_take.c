@@ -9,7 +9,7 @@
 #include "meta/writeback/ledger/ledger.h"
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define CUTOFF_MS 50u /* between checks while deletions wait for a pause in changes */
+#define CUTOFF_MS 50u /* the time between checks while deletions wait for a pause in changes */
 
 struct taking {
     struct ledger *l;
@@ -87,7 +87,8 @@ static void take_entries(struct taking *k, const struct ledger_generation *g)
     note_result(k, note_head(l, (uint32_t)g->number, due_ns[0]));
     for (uint32_t n = 0; n < count && has_capacity(k, slots) && is_due(l->u, due_ns[n]); n++) {
         const int r = advance_entry(k, ids[n]);
-        /* An entry that is being fetched is likely to take a slot, so later rows are not needed. */
+        /* An entry whose rows are still being fetched will probably become a task. Count its slot as used, so that no
+         * rows are fetched for entries that would get no slot. */
         slots -= r == -CV_NOT_PREPARED;
         note_result(k, r);
     }

@@ -54,8 +54,8 @@ static int rename_without_notice(struct run *u, struct meta_inode *dir, struct t
     return 0;
 }
 
-/* Is this the key of a marker in a sibling of the directory that has a temporary prefix? The sibling may have another
- * name, since `mv last old` can take a prefix too. */
+/* Does the key lie directly in a temporary prefix (.curvine-new-*) beside `directory`? The rest of that prefix's name
+ * is not compared, since the `old` of `mv last old` can get a temporary prefix too. */
 static bool lies_in_temp_prefix(struct text key, struct text directory)
 {
     const struct text above = ledger_parent(directory);
@@ -64,7 +64,8 @@ static bool lies_in_temp_prefix(struct text key, struct text directory)
            writeback_key_begins((struct text){key.p + at, key.n - at}, TEXT(WRITEBACK_TEMP_PREFIX));
 }
 
-/* Has a later checkpoint reached the real key? Then the marker above is stuck, and the store must not fall back to the obsolete copy. */
+/* `obsolete` is the marker of a checkpoint that was left under a temporary prefix. Does the store have a newer marker
+ * in the real `directory`? Then that old copy must not count as the store's complete checkpoint. */
 static bool is_superseded(struct ledger *l, const struct ledger_key *obsolete, struct text directory)
 {
     char key[2 * META_UFS_AT_MAX];
@@ -76,9 +77,9 @@ static bool is_superseded(struct ledger *l, const struct ledger_key *obsolete, s
 }
 
 /*
- * Does the store hold a whole earlier checkpoint under a temporary prefix, which satisfies the marker above the
- * directory? The deletion of that copy must be in the open generation, so that it waits for the writes that are
- * recorded now (rule W5).
+ * Does the store still have a whole earlier checkpoint under a temporary prefix, while a marker such as `latest` waits
+ * for `directory`? Then the new checkpoint can go straight to its real key. The deletion of that earlier copy must be
+ * in the open generation, so that it waits for the new checkpoint's writes (rule W5).
  */
 static bool obsolete_serves_marker(struct ledger *l, struct text directory)
 {
@@ -98,8 +99,9 @@ static bool obsolete_serves_marker(struct ledger *l, struct text directory)
 }
 
 /*
- * Must the marker's directory be uploaded under a temporary prefix? Not if the marker already has an object: then its
- * checkpoint is whole under its former name, and stays there until it has arrived here.
+ * Must the marker's directory be uploaded under a temporary prefix, so that it does not overwrite the store's only
+ * whole checkpoint? Not if the marker already has an object: then the store has the new checkpoint under its former
+ * name, and keeps it there until the rename is done.
  */
 bool ledger_needs_temp_prefix(struct ledger *l, const struct writeback_item *marker, const struct ledger_entry *e)
 {
@@ -129,8 +131,9 @@ int ledger_temp_prefix_begin(struct ledger *l, uint64_t directory, uint64_t sinc
 }
 
 /*
- * Adds the stalled rename that stands at the directory's real key. The rename's old prefix matches no key, so no entry
- * waits for it by rule W2. The strings of an entry must last until the commit.
+ * Adds the entry that makes markers and flushes wait while a directory is under a temporary prefix. It has the form of
+ * a stalled rename to the directory's real key. Its old prefix matches no key, so it delays no entry as the source of a
+ * rename would (rule W2). The strings of an entry must last until the commit.
  */
 void ledger_temp_prefix_record(struct ledger *l, const struct writeback_item *dir)
 {
@@ -147,8 +150,8 @@ void ledger_temp_prefix_record(struct ledger *l, const struct writeback_item *di
 }
 
 /*
- * Have the directory's markers reached its temporary prefix? A job may go on writing markers there, but each only has
- * to arrive once.
+ * Does the store have all markers of the directory under its temporary prefix? One version of each is enough, since a
+ * job may keep rewriting them.
  */
 static bool has_arrived(struct ledger *l, const struct writeback_item *dir)
 {
@@ -176,8 +179,9 @@ static bool prefix_is_in_use(const struct writeback_item *dir, const struct ledg
 }
 
 /*
- * The entry of a temporary prefix stays while it is closed and in the scope of a closed marker, until the generations
- * are reopened (rule G2). The rename back to the real key makes open entries, which that marker would overtake.
+ * The entry of a temporary prefix does not end while it and a marker that waits for it are in closed generations. The
+ * rename back to the real key adds its entries to the later, open generation, so that marker would be uploaded before
+ * its data. Reopening the generations ends this wait (rule G2).
  */
 bool ledger_temp_prefix_is_over(struct ledger *l, const struct writeback_item *dir, const struct ledger_entry *e)
 {

@@ -24,7 +24,8 @@
 
 /* An append waits this long for each MiB of the object, which has to be sent again. */
 #define APPEND_MIB_NS (2000 * WRITEBACK_MS)
-#define APPEND_MAX_NS (60000 * WRITEBACK_MS) /* the longest delay of an append: a flush of 0.4 gives up after 90 s */
+/* The longest delay of an append, since a flush of version 0.4 gives up after 90 s. */
+#define APPEND_MAX_NS (60000 * WRITEBACK_MS)
 /* After a new file was renamed or removed, other new files count as temporary for this long. */
 #define SHORT_LIVED_NS (60000 * WRITEBACK_MS)
 
@@ -45,7 +46,8 @@ bool ledger_may_finalize(const struct ledger *l, const struct writeback_item *t)
         return true;
     if (ledger_has_living_writer(l, i))
         return i->writeback_flags & MARK_URGENT || writeback_is_overdue(t);
-    return !writeback_version_is_broken(i) && /* rule S2 of writeback_finalize.c */
+    /* Without a writer, finalize after max_dirty_age, unless finalized bytes were overwritten (rule S2). */
+    return !writeback_version_is_broken(i) &&
            l->u->now_ns >= i->writeback_since_ns + l->options->max_dirty_age_ms * WRITEBACK_MS;
 }
 
@@ -118,7 +120,7 @@ static bool path_seems_temporary(struct text key)
 uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;
-    /* A log keeps its delay through a cutoff, and through the flush of another path. */
+    /* The upload of a log file stays delayed when its generation is closed, and during a flush of another path. */
     const bool rests = ledger_is_log(e) && !t->row.second_entry && !ledger_is_exact(t, e);
     const bool is_needed = rests ? e->row.flags & ENTRY_AWAITED || e->row.since_ns <= l->counters.whole_ns
                                  : ledger_is_awaited(l, e) || e->row.since_ns <= l->counters.flush_ns;

@@ -35,7 +35,8 @@
 
 #define QUIET_NS   (250 * WRITEBACK_MS)
 #define CALLING_NS (50 * WRITEBACK_MS) /* between checks while the leader recalls delegations */
-/* A search examines this many markers of one scope. If there are more, one of them may need the old key. */
+/* ledger_may_move() examines this many markers of one scope. If it finds that many, it assumes that some marker refers
+ * to the file's old key. */
 #define MARKERS_MAX 16u
 
 /* --- ranks ---------------------------------------------------------------------------------------------------------- */
@@ -116,8 +117,8 @@ static bool find_at_key(struct ledger *l, const struct ledger_entry *e, uint32_t
            (is_lower(l, e, ledger_key_first(k), ret) && ledger_is(ret, kinds));
 }
 
-/* The search ends at once if the ledger has no deletion. Two conflicting keys never exist together here, so one of them
- * would have a deletion. */
+/* The search ends at once if the ledger has no deletion. The namespace never has both the file `a` and the directory
+ * `a`, so of two conflicting keys one is waiting to be deleted. */
 bool ledger_next_clash(struct ledger *l, const struct ledger_entry *e, struct text *rest, struct ledger_key *ret)
 {
     while (rest->n && ledger_count(l, KINDS_DELETION, UINT32_MAX)) {

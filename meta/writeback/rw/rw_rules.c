@@ -56,8 +56,8 @@ static bool guard_lags(const struct writeback_item *t)
 /* --- old keys --- */
 
 /*
- * Plans the deletion of a key. A directory's old key goes after the keys below it, unless those are blocked or wait for
- * its next step.
+ * Plans the deletion of a key. A directory's old key is deleted after the keys below it. It does not wait for them if
+ * they are blocked by an error, or are themselves waiting for this directory's next step.
  */
 static int plan_deletion(struct writeback_item *t, struct rw_plan *p, struct text key)
 {
@@ -256,7 +256,8 @@ static int plan_unfinished(struct writeback_item *t, struct rw_plan *p)
     return plan_action(p, row->step == WRITEBACK_DELETE || wanted ? RW_REPEAT : RW_CHECK);
 }
 
-/* Plans the withdrawal of an intent. An inode that yields its key waits until its partner knows the outcome of its write. */
+/* Plans the withdrawal of an intent. An inode that a rename was to overwrite (INTENT_YIELD) waits as long as the
+ * renamed inode, its `partner`, has its intent, since the overwrite may still take effect. */
 static int plan_withdrawal(struct writeback_item *t, struct rw_plan *p)
 {
     struct meta_inode partner;
@@ -278,7 +279,7 @@ static int plan_next(struct writeback_item *t, bool early, struct rw_plan *p)
         return plan_action(p, RW_WAIT);
     if (has_stale_obsolete(t))
         return plan_deletion(t, p, t->row.obsolete_key);
-    if (writeback_is_leaving(t)) /* rule 5: the inode wants no key */
+    if (writeback_is_leaving(t)) /* plan as if its name were removed already (rule 5) */
         return writeback_intent_needs_staging(t) ? plan_step(p, WRITEBACK_COPY, writeback_item_staging(t))
                                                  : plan_deletion(t, p, t->at.key);
     return writeback_has_name(&t->inode) || t->row.intent ? plan_named(t, p) : plan_unnamed(t, p);
@@ -358,7 +359,8 @@ int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct 
         r = plan_first_parts(t, ret);
     if (r < 0)
         return r;
-    if (is_fenced && ret->action != RW_REPEAT && ret->action != RW_FENCE) /* rule 4: wait for the fence */
+    /* An earlier request may still reach the store, so wait (rule 4). */
+    if (is_fenced && ret->action != RW_REPEAT && ret->action != RW_FENCE)
         *ret = (struct rw_plan){.action = RW_WAIT, .due_ns = row->late_until_ns};
     assert_plan(t, ret);
     return 0;

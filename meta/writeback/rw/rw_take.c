@@ -44,7 +44,8 @@ static void step_begin(struct writeback_item *t, const struct rw_plan *p, bool l
     writeback_step_begin(t, p->step, p->key, !p->unsaved && !(i->writeback_flags & MARK_ATTRIBUTES));
 }
 
-/* Does the step bring a file to a free key, because a directory above it moves there or back? */
+/* Does the step write a file to its path because a directory above it is being renamed, or that rename is being undone?
+ * The file must have no object at that key yet. */
 static bool is_carried(const struct writeback_item *t)
 {
     return t->inode.writeback_flags & MARK_CARRIED && !t->row.intent && !S_ISDIR(t->inode.mode) &&
@@ -62,7 +63,8 @@ static enum key_condition step_condition(const struct writeback_item *t)
 }
 
 /* May the store move the object, and not copy it? Not if another file has replaced the inode: the key must exist until
- * that file overwrites it. */
+ * that file overwrites it. Nor if a rename is about to overwrite the inode (INTENT_YIELD): that rename may fail, and
+ * the inode then keeps its key. */
 static bool may_move(const struct writeback_item *t)
 {
     const bool new_content = t->row.step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);

@@ -25,8 +25,9 @@ static int hurry(struct writeback_item *t, uint32_t marks)
 }
 
 /*
- * Has the urgent upload ended without saving the file, because the file or a replica changed? No other upload would
- * begin before the last close, which may be the waiting caller.
+ * Has the upload that a close or fsync waits for ended without saving the file, because the file or a replica changed?
+ * Then request another. None would begin by itself before the file's last close, and that close may be the call that is
+ * waiting.
  */
 static bool needs_another_upload(const struct writeback_item *t)
 {
@@ -131,7 +132,8 @@ int op_writeback_wait(struct run *u)
     if (!t.row.step && writeback_is_rewritten(&t))
         a->progress += t.inode.change;
     if (writeback_is_fenced(&t) || (!t.row.running && writeback_writers_read(&t) == WRITERS_SILENT))
-        /* Report progress, since a fence and a silent session end by themselves. */
+        /* Report progress, so that the caller does not time out. The wait for a fence or for a silent writer ends by
+         * itself. */
         a->progress += u->now_ns / WRITEBACK_MS;
     bool first = msg->flags & WRITEBACK_HURRY;
     bool as_it_is = (first || !paused) && writeback_ends_rewrite(&t, msg);

@@ -99,8 +99,8 @@ static int read_blocks(struct writeback_item *t, struct rec_writeback_task *task
 }
 
 /*
- * Sets the previous object, from which the task inherits metadata. An inode that gives its key to another must be able
- * to keep that key after all, so its readers get a real copy.
+ * Sets task->previous, the object from which the new one inherits metadata, and task->changed, the attributes that have
+ * changed since.
  */
 static void read_previous(const struct writeback_item *t, struct rec_writeback_task *task)
 {
@@ -246,9 +246,9 @@ static bool gets_base(const struct writeback_item *t)
 }
 
 /*
- * Lists the replicas of a block that have the uploaded bytes, and so become clean. The notified worker tells the other
- * replicas. None is listed if the replicas may differ: the target of a copy has the row's version before it has the
- * bytes.
+ * Lists the replicas of a block that have the uploaded bytes, and so become ordinary cached data. The leader notifies
+ * one worker, which tells the others. If the replicas may differ, none is listed: a replica that is being repaired has
+ * the block's version number before it has the bytes.
  */
 static int add_saved(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *list)
 {

@@ -115,8 +115,8 @@ bool writeback_early_has_grown(const struct writeback_item *t)
     return t->row.parts && t->inode.size >= t->row.done_bytes + bound(writeback_early_bytes) && !has_unwritten_space(t);
 }
 
-/* WRITEBACK_AGAIN may be left out only from META_LEVEL_TEMP_PREFIXES on. Without that flag, a worker of version 0.5
- * would not search for orphaned uploads. */
+/* A continued upload may omit the flag WRITEBACK_AGAIN only from feature level META_LEVEL_TEMP_PREFIXES on. Below that
+ * level, workers of version 0.5 may run, which need the flag to search for orphaned multipart uploads. */
 bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;

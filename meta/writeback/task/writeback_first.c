@@ -71,9 +71,9 @@ static int read_item(struct change *c, uint64_t inode, struct writeback_item *t)
 }
 
 /*
- * Sets c->locked if another change is using a directory of the new key. The directories from byte `from` on do not
- * exist here, but another inode may be moving to one of them. Or a withdrawn rename has left one in the store, whose
- * children have not all reserved their keys yet.
+ * Sets c->locked if another change is using one of the directories in the new key. Those from byte `from` of the key on
+ * do not exist in the namespace, but can be in use in two ways. Another inode may be moving to that name. Or a
+ * cancelled rename has left the directory in the store, and its children have not all reserved their keys yet.
  */
 static int check_key_directories(struct change *c, uint32_t from)
 {
@@ -149,8 +149,8 @@ static bool has_begun(const struct change *c)
 /* --- putting -------------------------------------------------------------------------------------------------------- */
 
 /*
- * Maps the store's error to the caller's. The store's ENOENT or EEXIST would mislead the caller. After ESTALE the
- * kernel would repeat the change, and overwrite.
+ * Maps the store's error to the one that the program gets. Most errors become CV_UFS_FAILED. The store's ENOENT or
+ * EEXIST would mislead the program. After ESTALE, the kernel would repeat the change, and so overwrite the object.
  */
 static int map_store_error(uint32_t error)
 {
@@ -263,13 +263,14 @@ static int admit(struct change *c)
         return r < 0 ? r : wait_for_rival(c);
     if (!error)
         return c->locked && !begun ? -CV_STORE_FIRST : 0;
-    /* Drop the condition if the store has denied access, so that the withdrawal removes the new key. After other errors
-     * the new key stays: it may be a conditional write that others have read. */
+    /* If the store has denied access, clear the change's condition, so that undoing the change deletes the object at
+     * the new key. After other errors that object stays: it may be a conditional write that others have read. */
     if (c->coming && !c->draft && (error == EACCES || error == EPERM || error == EROFS))
         c->coming->row.condition = KEY_AS_KNOWN;
     put_refused(c->coming, 0);
     put_refused(c->leaving, 0);
-    if (error == CV_CONFLICT && c->condition == KEY_NOT_FOUND) /* a file below the directory has failed its condition */
+    /* The store already had the new key of a file below the renamed directory. */
+    if (error == CV_CONFLICT && c->condition == KEY_NOT_FOUND)
         return -EEXIST;
     if (error == CV_SYNC_CONFLICT && c->draft && c->draft->source)
         return -CV_SOURCE_CHANGED;

@@ -39,8 +39,8 @@ int writeback_first_publish(struct run *u, const struct writeback_draft *d);
 /* Reads the inode that an earlier attempt of this copy request has made, if there is one. */
 int writeback_first_read_copy(struct run *u, const struct meta_inode *dir, struct text key, struct meta_inode *ret);
 /*
- * Call this before making a name that does not go to the store first. Errors: -CV_STORE_FIRST and -CV_STORE_WORKS
- * another inode is on its way there.
+ * Call this before creating a name whose creation does not go to the store first. Errors: -CV_STORE_FIRST and
+ * -CV_STORE_WORKS mean retry, because the store is moving another inode to that name.
  */
 int writeback_first_admit_name(struct run *u, const struct meta_inode *dir, struct text name);
 /* Is an inode moving to a key below `dir`? 1 or 0. */

@@ -34,7 +34,8 @@ void writeback_object_written(struct writeback_item *t, struct rec_writeback_obj
     struct meta_inode *i = &t->inode;
     object.key = t->row.key;
     if (!text_equal(t->at.key, object.key)) {
-        writeback_item_set_obsolete(t, t->at); /* any former obsolete object was at the written key */
+        /* This loses no obsolete object: if there was one, the step has overwritten it. */
+        writeback_item_set_obsolete(t, t->at);
         i->writeback_flags |= i->writeback_flags & MARK_SAME && t->at.key.n ? MARK_TWIN : 0;
     }
     writeback_item_set_object(t, object);

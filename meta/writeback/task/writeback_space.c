@@ -154,7 +154,8 @@ static int spill_staged_file(struct run *u, uint32_t attachment, struct writebac
             writeback_keyspace_remove(u, attachment, KEYSPACE_STAGED, place);
             put_op(u, REDO_writeback, place.b, 0, 0);
         }
-        s->pending++; /* the file's space is about to be free, or other rows follow */
+        /* Let the writer retry: this file's space is about to be free, or more files are left to examine. */
+        s->pending++;
         return 0;
     }
     if (i.id == s->requester || i.writeback_flags & MARK_BLOCKED)
@@ -183,7 +184,8 @@ static int spill_incomplete_file(struct run *u, uint64_t inode, struct staged *s
     return s->put && is_blocked && writeback_is_unsaved(&t) ? request_upload(&t) : 0;
 }
 
-/* Uploads closed, incomplete files to staging keys, to free their blocks. No other upload is coming, so the queue is short. */
+/* Uploads closed, incomplete files to staging keys, to free their blocks. This reads only the head of the queue, which
+ * is enough: it runs when no other upload is coming, so the queue is short. */
 static int spill_incomplete(struct run *u, uint32_t attachment, struct staged *s)
 {
     struct writeback_place due[STAGED_SEEN_MAX];

@@ -25,7 +25,8 @@ void writeback_step_begin(struct writeback_item *t, enum writeback_step step, st
     if (!(i->writeback_flags & MARK_ATTRIBUTES))
         i->writeback_flags |= MARK_CHANGES;
     if (i->writeback_flags & MARK_ATTRIBUTES || !text_equal(t->row.key, t->at.key))
-        i->writeback_flags &= ~(uint32_t)MARK_EMPTIED; /* the step has more to write than an empty directory */
+        /* The step also changes attributes or the key, so it does more than keep an emptied directory visible. */
+        i->writeback_flags &= ~(uint32_t)MARK_EMPTIED;
     if (step != WRITEBACK_DELETE)
         i->writeback_flags = (i->writeback_flags & ~(uint32_t)(MARK_ATTRIBUTES | MARK_SAME)) | (same ? MARK_SAME : 0);
     if (step == WRITEBACK_UPLOAD && !writeback_is_rewritten(t))
@@ -96,7 +97,8 @@ void writeback_report_progress(struct writeback_item *t, struct meta_writeback_c
     /* A step that keeps failing while others advance is not in an outage, so its error has to be reported. */
     const bool fails_alone = msg->idle_ms > ALONE_MS && t->u->now_ns < k->hint_ns + ALONE_MS / 2 * WRITEBACK_MS;
     t->u->q->response.writeback_report.awaited = t->u->now_ns < k->awaited_ns + AWAITED_NS && !fails_alone;
-    t->row.progress += advances; /* a waiting change of names watches this count */
+    /* A rename or other change that waits for this step keeps waiting while this count grows. */
+    t->row.progress += advances;
     counters->sent_bytes += msg->sent_bytes - min(msg->sent_bytes, t->row.sent_bytes);
     t->row.sent_bytes = max(msg->sent_bytes, t->row.sent_bytes);
     t->row.done_bytes = msg->done_bytes;

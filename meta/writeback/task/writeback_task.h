@@ -7,7 +7,8 @@
 
 /* --- writeback_spread.c --- */
 int writeback_spread(struct run *u, uint32_t attachment);
-/* Queues the next page of names of one renamed directory. A ledger has the directory listed first. */
+/* Queues the next page of children of one renamed directory. With a ledger, the directory is listed in the store before
+ * this is called. */
 int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory);
 int writeback_carry(struct run *u, uint64_t inode); /* queues one inode of a renamed directory */
 
