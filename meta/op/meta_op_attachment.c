@@ -217,7 +217,8 @@ int op_attachment_remove(struct run *u)
         return -CV_DIRTY;
     if ((writeback_has_fences(u, msg->attachment) || writeback_may_keep_copies(u, msg->attachment)) &&
         !(msg->flags & ATTACHMENT_FORCE))
-        /* Wait, since a later attachment would not know of the pending requests and staging copies. */
+        /* Do not detach yet: requests may still reach the store, or copies remain at staging keys. A later attachment
+         * of this store would know of neither. */
         return -CV_STORE_WORKS;
     int r = writeback_is_on(u, msg->attachment) && !(msg->flags & ATTACHMENT_FORCE)
                 ? trash_has_entries(u, msg->attachment)

@@ -223,7 +223,8 @@ static uint32_t grant_flags(const struct grant *g, uint32_t k)
     return overwrites || !(msg->flags & GRANT_MARKS) ? EXTENT_UNSETTLED : 0;
 }
 
-/* Does the writer want a new epoch? It has committed the block's length, so workers may truncate the rest. */
+/* Does the writer request a new epoch for this block (GRANT_RENEW)? It has then committed the block's length, so
+ * workers may drop the bytes beyond that length. */
 static bool grant_renews(const struct grant *g, uint32_t k)
 {
     const struct msg_write_grant *msg = &g->u->q->message.write_grant;
@@ -455,7 +456,8 @@ static int lengths_read(struct run *u, const struct meta_inode *i, const struct 
             missing = r;
             continue;
         }
-        /* After another grant, the commit is still valid if it only overwrote existing content. */
+        /* If the block was granted again since this write, the commit is valid only if it just overwrote existing
+         * content. */
         bool other = r == 0 && (row.version != w.version || row.epoch != w.epoch);
         if (r == -ENOENT || (other && (w.holes || w.valid_length > row.valid_length)))
             return -CV_STALE_EPOCH;

@@ -207,7 +207,7 @@ static int begin_one(struct run *u, struct copied *c, struct msg_copy_begin_resp
         return 0;
     }
     int r = buf_reserve(&u->q->data, 512);
-    /* Set the flags of an old-format row first, since the new version would hide that it is old. */
+    /* Convert a row of an old format first. Its flags depend on its being old, which its new version would hide. */
     extent_flag(u->m, &c->row, 0);
     if (r < 0 || (r = copied_put(u, c, true)) < 0)
         return r;
@@ -247,8 +247,8 @@ static bool keeps_replica(const struct meta *m, const struct copied *c, uint64_t
            (replica_state(m, worker) & (META_WORKER_IN | META_WORKER_DRAINS)) == META_WORKER_IN;
 }
 
-/* Sorts the equal copies so that those come first that a new block would get, on different racks. Surplus replicas are
- * then dropped from the end. */
+/* Sorts the workers that have identical copies of a block. Those that would be chosen for a new block, on different
+ * racks, come first. Surplus replicas are then dropped from the end. */
 static void order_surplus(const struct meta *m, const struct copied *c, uint64_t *equal, uint32_t count)
 {
     struct meta_spread s = {.inode = c->inode.id,
@@ -270,7 +270,8 @@ static void order_surplus(const struct meta *m, const struct copied *c, uint64_t
             }
 }
 
-/* Makes the equal copies the row's replicas. A worker that drains leaves the row only when enough others have the block. */
+/* Makes the workers with identical copies of the block its replicas. A draining worker leaves the row only when enough
+ * other workers have the block. */
 static void take_equal(const struct meta *m, struct copied *c, const uint64_t *equal, uint32_t count)
 {
     struct meta_extent *row = &c->row;

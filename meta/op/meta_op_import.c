@@ -102,8 +102,8 @@ static bool same_kind(const struct meta_inode *i, const struct meta_import_name 
     return S_ISLNK(i->mode) ? text_equal(i->target, n->target) : n->target.n == 0;
 }
 
-/* Must the file give its name to a directory of the store? A file that only a HEAD has found does, even in mode fs, and
- * even if the directory's result is older. */
+/* Must the file be replaced by the store's directory of the same name? It must if only a HEAD has found the file, which
+ * cannot show such a directory. That holds even in mode fs, and even if the directory was seen before the file. */
 static bool yields_to_directory(const struct meta_inode *i, const struct meta_import_name *n)
 {
     return n->directory && (i->flags & (INODE_UNCHECKED | INODE_LOCAL_ATTRS)) == INODE_UNCHECKED;
@@ -267,8 +267,9 @@ static bool has_new_marker(const struct import *m, const struct meta_import_name
            writeback_is_settled(m->u, i, m->what->requested_ns);
 }
 
-/* Returns the ufs_version for inode i, or for a new inode if i is NULL. An existing inode gets a version that lets a
- * file grow in place only if it has that version already, since mounts may believe that the file never changes. */
+/* Returns the ufs_version for inode i, or for a new inode if i is NULL. Some values mark an object as one that may grow
+ * in place (object_grows()). An existing inode may keep such a value but not gain it, since mounts may believe that the
+ * file never changes. */
 static struct text version_for(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
 {
     /* Keep the change stamp of the last freeze, which the next freeze compares. */
@@ -565,8 +566,8 @@ static void import_put(struct import *m)
     }
 }
 
-/* Records whether the listing was speculative. A speculative listing that renews a requested one in time counts as
- * requested. */
+/* Records whether the listing was speculative: a prefetch that no request needed. One that renews a requested listing
+ * within max_staleness does not count as speculative. */
 static void note_speculative(const struct import *m)
 {
     const struct meta_import *w = m->what;

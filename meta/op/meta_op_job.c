@@ -114,7 +114,8 @@ static int check_new(struct run *u, struct change *c)
         }
     if (c->job.gid != u->q->caller.gid && !is_root(&u->q->caller) && !is_mapped(u))
         return -EPERM;
-    /* A confined caller gets at most half of the open jobs that the others leave. */
+    /* Count the caller's open jobs twice if it is confined to a subtree, so that it gets at most half of the free
+     * places. */
     return open + (u->q->rights.confined ? own : 0) < subtree_share(u, bound(meta_jobs_open)) ? 0 : -CV_TABLE_FULL;
 }
 

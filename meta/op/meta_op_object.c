@@ -121,8 +121,8 @@ int object_record_check(struct run *u, const struct meta_inode *i, struct text r
         return r;
     if (!old.n || (has_tag(old) && !has_tag(record)) || has_old_xattrs(old) != has_old_xattrs(record))
         return -CV_DIRTY;
-    /* Refuse the new record if the old one is saved but outdated in its xattrs, since write-back then no longer knows
-     * which xattrs have changed. */
+    /* Refuse the new object record if the old one has outdated xattrs and the file is saved. The record would lack the
+     * later changes of xattrs, and write-back no longer knows which they were. */
     r = has_old_xattrs(old) && !(i->writeback_flags & MARK_DESCRIBED) ? writeback_is_saved(u, i) : 0;
     return r > 0 ? -CV_DIRTY : r;
 }
@@ -291,7 +291,8 @@ static int may_read_page(struct run *u, const struct meta_inode *top)
     }
     if (missing)
         return missing;
-    /* Refuse while a directory moves here: it may get its own object after its files. */
+    /* Refuse the page of keys while the store is moving a directory to this place. The directory's own object, which
+     * has its permissions, may arrive after its files. */
     int r = writeback_first_fills(u, top);
     return r > 0 ? -EOPNOTSUPP : r;
 }

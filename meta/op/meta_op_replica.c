@@ -41,8 +41,9 @@ static bool has_failed(const struct marking *k, uint64_t worker)
 }
 
 /*
- * May the caller mark these replicas as stale? A read-only key may mark only the first of replicas that may differ, so
- * that it can read from the next one.
+ * May the caller mark these replicas as stale? A caller with a read-only access key may do so only if a block's
+ * replicas may differ. Readers then use only the first replica, so it may mark that one, in order to read from the
+ * next.
  */
 static bool has_reason(const struct marking *k, const struct meta_extent *row, uint32_t failed)
 {
@@ -236,8 +237,8 @@ int op_replica_report(struct run *u)
 /* --- after a restore ---------------------------------------------------------------------------------------------- */
 
 /*
- * Does a replica that was found after a restore have the content of this version? It does not if an earlier restore has
- * discarded the version, as it did all between lineage.until and the replica's incarnation.
+ * Does a replica that was found after a restore have the content of this version of the block? Not if an earlier
+ * restore has discarded that version. It discarded those after lineage.until and before the replica's incarnation.
  */
 static bool has_content_of(const struct rec_found_replica *f, uint64_t version)
 {

@@ -242,7 +242,8 @@ int op_setxattr(struct run *u)
     u->q->data.n = 0;
     if (object && msg->value.n > OBJECT_RECORD_MAX)
         return -E2BIG;
-    /* Wait if the directory is being removed in the store, which its old tag may have allowed. */
+    /* Wait if the directory is being removed in the store. That removal may have been allowed because of the record
+     * that this call replaces. */
     if (object && S_ISDIR(i.mode) && (r = writeback_read_doomed(u, &i)) < 0)
         return r;
     if (shown && msg->flags & CREATE)
