@@ -148,7 +148,8 @@ bool extent_is_unchecked(const struct meta *m, const struct meta_extent *row)
 {
     if (!m->checked || row->version >= incarnation_base(m->incarnation))
         return false;
-    /* Track this, since checked() is true for workers that are out of service, although they have not checked. */
+    /* Note whether all the block's workers are out of service. checked() is true for such workers, although they have
+     * not compared their blocks with the rows. */
     bool all_out = row->valid_length > 0;
     for (uint32_t k = 0; k < row->replica_count; k++) {
         if (!m->checked(m->place_arg, row->replicas[k]))

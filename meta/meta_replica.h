@@ -38,7 +38,8 @@ static inline bool extent_held_by(const struct meta_extent *row, uint64_t worker
 }
 bool extent_is_unsettled(const struct meta *m, const struct meta_extent *row);
 
-/* These functions change only the decoded row. extent_flag() with 0 just upgrades the row. */
+/* These functions change only the decoded row. extent_flag() with no flag just converts the row to the current
+ * format. */
 void extent_flag(const struct meta *m, struct meta_extent *row, uint32_t flags);
 void extent_add_stale(const struct meta *m, struct meta_extent *row, uint64_t worker);
 void extent_forget_stale(struct meta_extent *row, uint64_t worker);

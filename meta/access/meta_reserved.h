@@ -5,6 +5,7 @@
 
 #include "meta/meta_core.h"
 
-/* Is dir reserved, or above a reserved directory? 1 or 0. With too many keys or quotas to check, each directory with a
- * subdirectory counts as reserved, so a tree is tidied from the bottom up. Errors: of read_inode(). */
+/* Must automatic removal spare dir, because a quota or an access key's subtree begins at or below it? 1 or 0. If there
+ * are too many keys or quotas to check, it spares each directory that has a subdirectory, so trees are removed from the
+ * bottom up. Errors: of read_inode(). */
 int reserved_check(struct run *u, const struct meta_inode *dir);

@@ -125,7 +125,8 @@ int subtree_check_inode(struct run *u, uint64_t inode)
 
 /* --- messages --- */
 
-/* Above the subtree, only the name that leads to it passes. Others get the same error whether they exist or not. */
+/* Checks a name in a directory above the caller's subtree. Only the name on the path to the subtree is allowed. All
+ * other names get the same error, whether they exist or not. */
 static int check_way(struct run *u, uint64_t directory, struct text name)
 {
     struct meta_dentry d;

@@ -13,14 +13,15 @@
 
 #include "meta/meta_core.h"
 
-/* Check the sessions that the request names. Errors: -CV_SESSION_ENDED one belongs to another holder. */
+/* Checks that the caller may use the sessions that the request names. Errors: -CV_SESSION_ENDED one belongs to another
+ * access key. */
 int subtree_check_sessions(const struct run *u);
 
 /* Checks the inodes and the attachment that q->message names. `type` is the message's type. Errors:
  * -CV_OUTSIDE_SUBTREE; -ESTALE; -EEXIST a mkdir names a directory on the path to the subtree. */
 int subtree_check_message(struct run *u, uint16_t type);
 
-/* Check one inode; one that does not exist passes. Errors: -ESTALE. */
+/* Checks that the inode lies in the caller's subtree. An inode that does not exist passes. Errors: -ESTALE. */
 int subtree_check_inode(struct run *u, uint64_t inode);
 
 /* Check that a walk may look this name up. Errors: -CV_OUTSIDE_SUBTREE. */

@@ -62,7 +62,8 @@ static void search_commit(struct search *s, uint64_t directory)
     texts_release(s->u, mark);
 }
 
-/* Searches the other commits in an attachment of the whole hub, where they are sibling directories. */
+/* Searches the repository's other commits for an identical file. In an attachment of the whole Hugging Face hub, those
+ * commits are sibling directories. */
 static int search_snapshots(struct search *s, uint64_t top)
 {
     struct meta_inode commit;
@@ -96,8 +97,8 @@ static struct text endpoint_of(const struct meta_attachment_row *row)
     return TEXT("");
 }
 
-/* Searches the other attachments, since with hf://ORG/NAME each commit is an attachment. Nobody verifies a digest, so
- * only attachments with the same endpoint count. */
+/* Searches other attachments of the repository for an identical file, since with hf://ORG/NAME each commit is an
+ * attachment. Files are matched by digests that nobody verifies, so only attachments with the same endpoint count. */
 static void search_attachments(struct search *s, const struct meta_attachment_row *own)
 {
     const struct registry *all = &s->u->m->attachments;

@@ -8,5 +8,6 @@
 
 #include "meta/meta_core.h"
 
-/* Append the most recently imported twins (REC twin), and return their number. key: the file's. Errors: of read_*(). */
+/* Appends the file's most recently imported *twins* (REC twin): identical files in other commits of its Hugging Face
+ * repository. Returns their number. `key` is the file's key. Errors: of read_*(). */
 int twins_find(struct run *u, const struct meta_inode *file, struct text key, struct buf *out);

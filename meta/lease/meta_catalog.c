@@ -90,8 +90,8 @@ static void notify_holders(struct leases *t, struct lease_change *c, uint64_t at
 
 /* ---- groups ---- */
 
-/* Has any lease holder missed the recall of this group of inodes? A holder that has got a new number since has lost the
- * notices that were on their way. */
+/* Has any lease holder missed the recall of this group of inodes? That includes a holder that has begun a new stream of
+ * notices since the recall, because it has lost the notices that were on their way. */
 static bool any_has_missed(const struct leases *t, const struct catalog_group *g, uint64_t now_ns)
 {
     const uint64_t stamp = g->recall->barrier.mark.stamp;

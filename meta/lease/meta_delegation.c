@@ -130,8 +130,8 @@ bool delegation_may_refuse(struct run *u, const struct meta_inode *i)
     return !was_acknowledged(u);
 }
 
-/* The new file starts with a used epoch, so that the next writer gets a later one. The mount may send blocks to workers
- * under that epoch without telling the leader. */
+/* The new file's first write epoch counts as used, because the mount may send blocks to workers under that epoch
+ * without telling the leader. So the next writer gets a later one. */
 void delegation_inherit(const struct run *u, const struct meta_inode *parent, struct meta_inode *i)
 {
     i->delegation_session = parent->delegation_session;

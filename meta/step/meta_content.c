@@ -378,8 +378,8 @@ void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, u
         writeback_finalize(u, i, FINALIZER_PATH, 0);
     if (c->capability)
         put_no_capability(u, i);
-    /* Workers truncate the blocks up to the epoch in the log, and that order may arrive after later writes. So it must
-     * spare an epoch that the next grant can still use. */
+    /* Workers get an order to truncate the blocks that were written up to the logged epoch, and that order may arrive
+     * after later writes. So log epoch 0 if the next grant can still use the file's current epoch. */
     const bool keeps_epoch = !had_blocks && (u->logged || is_newborn(u, i));
     assert(keeps_epoch || !is_newborn(u, i));
     put_op(u, REDO_truncate, i->id, c->size, keeps_epoch ? 0 : i->epoch);

@@ -401,7 +401,8 @@ int read_fresh_name(struct run *u, const struct meta_inode *dir, struct text nam
     if (!u->q->as_of_ns || !dir->nlink || !writeback_goes_first(u, dir->attachment) || was_requested(u, dir->id, name))
         return 0;
     int r = request_from_store(u, dir, name, began_ns(u), is_listed(u, dir));
-    /* One name is enough here, since writeback_hides() filters names being removed. */
+    /* Query the store only for this name, not for a whole listing. writeback_hides() filters out a name that write-back
+     * is still removing. */
     if (r == -CV_NOT_LISTED && is_listed(u, dir)) {
         u->q->unlisted.name = name;
         u->q->unlisted.wants_listing = false;

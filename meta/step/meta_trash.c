@@ -94,7 +94,8 @@ void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes)
 {
     struct trash_state *t = &m->trash;
     t->now_ns = max(wall_ns, m->time_ns);
-    /* Accept a new demand only after this time, since the workers' figures lag behind the freed space. */
+    /* Ignore new demands for space until space_until_ns, since the workers' figures lag behind the space that was
+     * freed. */
     if (t->now_ns > t->space_until_ns)
         t->wanted_bytes = wanted_bytes;
     if (t->attachment || (t->now_ns < t->next_ns && t->attachments_version == m->attachments.version && !m->full))

@@ -90,8 +90,8 @@ static int revive_path(struct run *u, uint64_t id, uint64_t seen_ns, bool is_in_
     return r;
 }
 
-/* An acknowledged change revives nothing, because it cannot be retried. The next listing of the parent revives its
- * directory. */
+/* A change whose program already has its result (was_acknowledged()) does not revive the directory, because a revival
+ * makes the request retry, and such a change cannot. The next listing of the parent revives the directory instead. */
 int vacant_revive(struct run *u, const struct meta_inode *i)
 {
     if (!is_vacant(i) || !i->nlink || read_only(u, i->attachment) || was_acknowledged(u))

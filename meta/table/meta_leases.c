@@ -124,7 +124,8 @@ void leases_end(struct leases *t, uint64_t session)
 void leases_untracked(struct leases *t, struct lease_holder *h, uint32_t untracked_ms, uint64_t now_ns)
 {
     const uint64_t until_ns = now_ns + min(with_drift(untracked_ms), t->session_ns);
-    /* Wait only if the holder has lost notices or had catalogs: otherwise we know its names. */
+    /* Make removals wait for the holder's kernel only if the holder has lost notices or had catalogs. Otherwise the
+     * leader knows which names that kernel caches. */
     if (h->seen < h->lost || h->catalogs)
         h->untracked_until_ns = max(h->untracked_until_ns, until_ns);
     if (!h->inherited)

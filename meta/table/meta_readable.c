@@ -56,7 +56,8 @@ bool readable_add(struct readable *t, struct text reader, uint64_t inode, uint64
         s->reader_n = reader.n;
         memcpy(s->reader, reader.p, reader.n);
     } else {
-        /* Move the span to the front of its bucket, since the rest of a page follows. */
+        /* Move this span of the bitmap to the front of its hash bucket, since the next calls add neighbouring
+         * inodes. */
         link_table_remove(&t->spans, &s->link);
     }
     link_table_add(&t->spans, &s->link, inode / CAPABILITY_SPAN);

@@ -12,7 +12,8 @@
 #include "wire/access.h"
 
 #define READABLE_SPAN_BYTES (CAPABILITY_SPAN / 8)
-/* A pseudo-reader whose bits mark the directories between a readable file and the top of its reader's subtree. */
+/* The name of a pseudo-reader. Its bits grant nothing: they mark the directories between a file that is cached as
+ * readable and the top of its reader's subtree, so that moving one of them clears the cache. */
 #define READABLE_WAYS TEXT("ways")
 
 struct readable {
