@@ -4,12 +4,15 @@
  * polls the leader for tasks and carries them out. It decides nothing and stores nothing. Owner: the background loop.
  * Each file calls only those on the lines below it:
  *
- *      worker_writeback.c   polls for tasks
- *      writeback_task.c     the requests of one task to the store
- *      writeback_sweep.c    aborts the uploads that it leaves open
- *      writeback_lease.c    its lease, its reads, its report
- *      writeback_pace.c     the bandwidth limit
- *      writeback_reader.c   reads a file of the cluster
+ *      worker_writeback.c      polls for tasks
+ *      writeback_task.c        the requests of one task to the store
+ *      writeback_segments.c    uploads and deletes the segments of a file that has outgrown the cache
+ *      writeback_sweep.c       aborts the uploads that a task leaves open
+ *      writeback_lease.c       a task's lease, its reads, its report
+ *      writeback_condition.c   decides whether the store itself must enforce a write's condition
+ *      writeback_cow.c         keeps a copy-on-write snapshot of a file that changes during its upload
+ *      writeback_pace.c        the bandwidth limit
+ *      writeback_reader.c      reads a file of the cluster
  */
 #pragma once
 
