@@ -42,8 +42,8 @@ int require_dates(struct run *u, const struct meta_inode *parent, const struct d
 
 /* ---- imports. These change *dir, and the caller puts its row ---- */
 
-/* Gives a directory the modification time that was fetched from the bucket, if it still lacks one. Returns whether *dir
- * has changed. */
+/* Gives a directory the modification time that was fetched from the bucket, if it still lacks one. A directory of a
+ * frozen attachment is exempt, and keeps its time. Returns whether *dir has changed. */
 bool date_take(const struct run *u, struct meta_inode *dir, const struct directory_date *date);
 /* Update the time after an import. listed: NULL unless the import ends a listing. changed: the names differ from
  * before. Returns whether *dir has changed. */
