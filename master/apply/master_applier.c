@@ -109,8 +109,9 @@ static void on_iteration_end(struct loop_hook *hook)
 {
     struct master_applier *s = container_of(hook, struct master_applier, iteration_hook);
     const uint64_t news = s->core->writeback_news + s->core->counter_news;
-    /* Released responses leave first, because they have waited longest. But the response to a change of attachments is
-     * held until the commit is applied, because the thread ufs reads only committed rows. */
+    /* Responses that may leave now are sent before other work, because they have waited longest. But the response to a
+     * change of attachments is held until the commit is applied, because the thread that accesses the stores (ufs)
+     * reads only committed rows. */
     bool released = applier_release(s), held = released && s->attachments_change;
     if (released && !held)
         applier_post(s, true);
@@ -201,7 +202,8 @@ static uint32_t on_place(void *arg, uint64_t inode, uint32_t block, uint64_t nea
     return master_workers_place(s->o.workers, inode, block, near, max, loop_now(s->loop), ret);
 }
 
-/* Returns whether the worker's blocks were checked in the namespace's current incarnation. */
+/* Returns whether the worker has checked its blocks with the leader since the last recovery of the masters, which began
+ * the namespace's current incarnation. */
 static bool on_checked(void *arg, uint64_t worker)
 {
     struct master_applier *s = arg;
@@ -344,9 +346,9 @@ int master_applier_push(struct master_applier *s, struct master_chain *chain)
     return 0;
 }
 
-/* Advances a stop. The order is: refuse requests, wait for the batches in flight or the grace period, write the delta,
- * then notify the journal and close the link. The delta is written only once, because a new leader may send entries
- * faster than we flush. The journal keeps the rest. */
+/* Advances a stop. The order is: refuse requests, wait for the batches in flight or the grace period, write the
+ * committed rows to the database, then notify the journal and close the link. The rows are written only once, because a
+ * new leader may send entries faster than we flush. The journal keeps the later entries. */
 
 static void link_stopped(void *arg)
 {

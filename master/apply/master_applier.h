@@ -88,7 +88,8 @@ int master_applier_push(struct master_applier *s, struct master_chain *chain);
 
 /* Any thread, while requests may be pushed. Signals that an internal request is due, such as storing a worker's row. */
 void master_applier_poke(struct master_applier *s);
-/* Any thread. Signals that a session which counted as silent wants to renew, and waits for the applier. */
+/* Any thread. Wakes the applier because a session that had stopped renewing its leases has resumed. The renewal waits
+ * until the applier has recorded that. */
 void master_applier_end_silence(struct master_applier *s);
 /* Any thread. Signals that a read waits for this batch, so that the applier closes it soon. A batch with only
  * provisional changes would otherwise stay open longer. */
@@ -98,8 +99,8 @@ void master_applier_hurry(struct master_applier *s, uint64_t batch);
  * current time, or when this master stops leading. */
 void master_applier_confirm(struct master_applier *s);
 
-/* Any thread. Notifies the journal that the cluster continues as incarnation core.later. The journal then stops serving
- * this master. */
+/* Any thread. Notifies the journal that a recovery has replaced this master: the cluster continues as the later
+ * incarnation core.later. The journal then stops serving this master. */
 void master_applier_leave(struct master_applier *s);
 
 /* Refuses new requests, lets the batches in flight commit for up to grace_ms, hands the leadership over, flushes the

@@ -6,8 +6,8 @@
 #include "meta/meta_record.h"
 #include "wire/meta_flags.h"
 
-/* The least time for which a clock jump stays on record as unconfirmed. It protects the history, and files whose TTL is
- * set later. */
+/* The least time for which a clock jump stays on record as unconfirmed. So a wrong clock does not at once expire the
+ * history's entries, or files whose TTL is set later. */
 #define DOUBT_MIN_MS 86400000u
 
 static bool visit_ttl(void *arg, const struct meta_attachment_row *row)

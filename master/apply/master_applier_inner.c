@@ -37,8 +37,9 @@ static bool every_session(void *arg, uint64_t session, const struct meta_session
     return s->expired_count < APPLIER_EXPIRE_MAX;
 }
 
-/* Returns whether the cluster's migration may begin. A version before 0.5 cannot start on a migrated cluster. So the
- * level stays as long as such a daemon runs, and the administrator can still go back to it. */
+/* Returns whether the cluster's migration to a higher feature level may begin. A version before 0.5 cannot start on a
+ * migrated cluster. So the old level stays as long as such a daemon runs, and the administrator can still go back to
+ * that version. */
 static bool may_migrate(struct master_applier *s)
 {
     const uint64_t met_ns = rpc_hello_old_daemon_ns(), led_ns = s->core->led_since_ns;
@@ -70,8 +71,8 @@ static bool inner_next(struct master_applier *s)
         meta_request_inner(&s->inner, META_OP_migrate, 0);
         return may_migrate(s);
     } else if (meta_incarnation(m) < s->core->incarnation && !s->expired_count) {
-        /* End the sessions of an earlier incarnation first, because they may use slots and handles that this
-         * log lacks. */
+        /* After a recovery of the masters (a new incarnation), end the older sessions first. They may use request slots
+         * and file handles that the recovered log lacks. */
         meta_sessions(m, every_session, s);
         if (s->expired_count)
             meta_request_inner(&s->inner, META_OP_end_session, s->expired[--s->expired_count]);

@@ -184,8 +184,9 @@ void applier_respond_or_wait(struct master_applier *s, struct master_request *q)
 /* Releases the responses whose batches are safe now. If it returns true, call applier_post(s, true). */
 bool applier_release(struct master_applier *s);
 void applier_release_early(struct master_applier *s); /* [W] in mode "applied", reads see executed changes at once */
-/* [W] Determines which ack modes are in use. `changed` means that an attachment's mode may have changed. A weaker mode
- * then takes effect only when the leases of all sessions on the old mode have expired. */
+/* [W] Determines which ack modes are in use, that is, how far a change must be replicated before its response leaves.
+ * `changed` means that an attachment's mode may have changed. A weaker mode then takes effect only when the leases of
+ * all sessions on the old mode have expired. */
 void applier_check_ack_modes(struct master_applier *s, bool changed);
 
 /* --- master_applier_execute.c */
@@ -199,8 +200,8 @@ void applier_propose_some(struct master_applier *s);
 /* [R] Returns how long the open batch may stay open, counted from its first operation. */
 uint64_t applier_window_ns(const struct master_applier *s);
 
-/* Returns how long a batch of only provisional changes may stay open. Nobody waits for it, so it stays open until the
- * commit of their file can join it. */
+/* Returns how long a batch of only provisional changes may stay open. Nobody waits for such a batch, so it stays open
+ * long enough for the request that commits the written file to join it. */
 static inline uint64_t applier_unhurried_ns(const struct master_applier *s)
 {
     return s->options->max_unreplicated_ms * NS_PER_MS / 2;

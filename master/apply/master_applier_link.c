@@ -17,7 +17,8 @@ static void on_attaching(void *arg, struct msg_link_attach *attach)
     struct master_applier *s = arg;
     attach->applied = s->applied;
     attach->flushed = master_store_flushed(s->core->store);
-    /* Only a stop is reported here. Other reasons not to lead follow after the attach. */
+    /* The first message to the journal (the attach) declines the leadership only if this master is stopping. Later
+     * messages report the other reasons not to lead. */
     attach->can_lead = applier_unfit(s) != LINK_UNFIT_STOPS;
     attach->directory = text_of(s->o.dir);
     attach->state = text_of(s->o.state);

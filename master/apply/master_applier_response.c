@@ -24,7 +24,7 @@ void applier_give_back_all(struct master_applier *s, struct master_chain *chain,
     }
 }
 
-/* Wakes a loop whose reads wait for a release, unless it is awake already. */
+/* Wakes a network loop whose read responses wait for a batch to become safe, unless it is awake already. */
 static void wake_home(struct master_home *h)
 {
     int waits = HOME_WAITS;
@@ -65,8 +65,8 @@ void applier_refuse_waiting(struct master_applier *s, int error)
 
 /* ---- when responses may leave ------------------------------------------------------------------------------------ */
 
-/* Raises the last batch that is safe in this mode, and returns whether it rose. Readers check their own mode's value
- * first. */
+/* Records that responses of this ack mode may leave for all batches up to `batch`. Returns whether that limit rose.
+ * Readers check their own mode's limit first. */
 static bool safe_up_to(struct master_core *c, enum ack_mode mode, uint64_t batch)
 {
     if (batch <= c->safe[mode])

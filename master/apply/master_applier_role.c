@@ -119,7 +119,8 @@ void applier_role_init(struct master_applier *s)
 
 /* ---- leading -------------------------------------------------------------------------------------------------------- */
 
-/* Serving begins once the root exists, the counters belong to this incarnation, and the migration is committed. */
+/* Begins to serve clients as the leader once three things hold: the root directory exists, the namespace has recorded
+ * the last recovery of the masters (its incarnation), and the migration of the feature level is committed. */
 void applier_serve_if_formatted(struct master_applier *s)
 {
     if (s->core->leading || applier_state(s) != APPLIER_LEADING || !meta_is_formatted(s->core->meta) ||
