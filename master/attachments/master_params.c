@@ -42,8 +42,9 @@ static bool has_scheme(const struct master_ufs_check *c, const char *scheme)
     return strncasecmp(c->uri, scheme, strlen(scheme)) == 0;
 }
 
-/* Returns whether the parameters could send a token of this host to a foreign address. Amazon's keys only sign. But a
- * web identity is sent to the token service, whose address depends on endpoint and region. */
+/* Returns whether the parameters could send a token of this host to a foreign address. Amazon's access keys are safe,
+ * because they only sign requests and are never sent. But a web identity is sent to the token service, whose address
+ * depends on endpoint and region. */
 static bool sends_token_of_host(const struct master_ufs_check *c)
 {
     const char *source = value_of(c, "credentials"), *region = value_of(c, "region");

@@ -12,10 +12,10 @@
  * receives a token can use it. A token that the change itself supplies is exempt. */
 void master_params_guard_tokens(struct master_ufs_check *c, const struct wire_list *given);
 
-/* Pins a new attachment of one repository to the commit that the check has found. Call it after
- * master_ufs_check_amend(). */
+/* For a new attachment of one repository of a model hub, adds the repository's commit that the preflight has found to
+ * the parameters. Call it after master_ufs_check_amend(). */
 void master_params_fix_commit(struct master_ufs_check *c, struct wire_list *params);
 
-/* Refuses new credentials that need another API of the store, because every object would get another identity. Also
- * refuses another commit of a repository, which has other files. */
+/* Refuses new credentials that need another API of the store, because every object's identity would change. Also
+ * refuses to change the commit of an attached repository, because another commit has other files. */
 void master_params_guard_api(struct master_ufs_check *c, const struct wire_list *before);

@@ -292,8 +292,8 @@ __attribute__((format(printf, 2, 3))) static void add_remark(struct master_ufs_c
 
 static void check_open(struct master_ufs_check *c);
 
-/* Retries without the leader's settings. A public bucket may refuse the leader's identity, or be at another
- * endpoint. */
+/* Repeats the preflight with only the user's parameters, without the settings from the leader's environment. A public
+ * bucket may refuse the leader's identity, or be at another endpoint. */
 static void retry_as_given(struct master_ufs_check *c, int result)
 {
     c->host_result = result;

@@ -146,7 +146,7 @@ struct master_ufs_slow {
 };
 void master_ufs_note_listed(struct master_ufs *u, uint32_t attachment, uint64_t inode, struct text directory,
                             uint64_t took_ns);
-/* Any thread. Returns how many requests got old names since the store began to fail. */
+/* Any thread. Returns how many requests were served from expired metadata since the store began to fail. */
 uint64_t master_ufs_freshness(struct master_ufs *u, uint32_t attachment, struct master_ufs_slow *ret);
 
 /* Any thread. Appends the store's current error to text, if it is failing. Errors: -ENOMEM. */

@@ -8,8 +8,8 @@
 #include "base/error.h"
 #include "wire/freeze.h"
 
-/* A margin that a freeze adds to the store's time, because servers cache the header Date. The freeze responds only when
- * the margin has passed. */
+/* A margin that the freezing of an attachment adds to the store's current time, because servers cache the HTTP header
+ * Date. The request to freeze gets its response only when the margin has passed. */
 #define MARGIN_NS (2 * NS_PER_S)
 
 static void time_has_come(struct loop_timer *timer)
