@@ -12,8 +12,8 @@
 #define JUMP_BYTES 16u
 #define SUM_MAX_NS (UINT64_MAX / 4) /* 146 years, which leaves headroom for the dates that callers add */
 
-/* Merges the two neighbouring jumps that span the least time. They get the younger age, which only delays expiry.
- * Returns the free index. */
+/* Frees a slot in the list of clock jumps, by merging the two neighbours that span the least time. The merged jump gets
+ * the younger age, which can only delay the expiry of files. Returns the free index. */
 static uint32_t merge_two(struct clock_jumps *j)
 {
     uint32_t best = 1;

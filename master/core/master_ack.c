@@ -20,7 +20,8 @@
 bool master_ack_is_strict(const struct meta_request *q)
 {
     const union meta_message *m = &q->message;
-    /* A request that failed but changed rows has only recorded a planned change of the store. */
+    /* A request that failed but changed rows has only recorded that a change of the store is planned. Its response
+     * waits for a majority too. */
     if (q->error && q->changed)
         return true;
     switch (q->type) {

@@ -47,8 +47,9 @@ void master_ack_fini(struct master_ack_book *b);
 void master_ack_lost(struct master_ack_book *b, struct buf *notes);
 void master_ack_unknown(struct master_ack_book *b, struct buf *notes, uint64_t term, uint32_t crc, uint32_t n);
 
-/* Compares an entry of the log with the pending batches. A batch that matches the entry has survived, and batches of
- * earlier terms are lost. */
+/* Resolves batches that were acknowledged early and have an unknown outcome, by comparing them with an entry of the
+ * log. A batch that matches the entry has survived, and batches of earlier terms are lost. */
 void master_ack_seen(struct master_ack_book *b, uint64_t term, uint32_t crc, uint32_t n);
-/* Counts all pending batches as lost. Call it when the whole log is applied. */
+/* Counts as lost all batches that were acknowledged early and still have an unknown outcome. Call it when the whole log
+ * is applied. */
 void master_ack_settle(struct master_ack_book *b);

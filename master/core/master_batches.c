@@ -44,7 +44,7 @@ bool master_batches_may_close(const struct master_batches *b, uint32_t bytes)
     return b->count == 0 ? b->credit_bytes > 0 : b->bytes + bytes <= b->credit_bytes;
 }
 
-/* Appends an entry to the queue, and reuses the slot's buffer for early acknowledgements. */
+/* Appends an entry to the queue. It reuses the slot's buffer for the records of changes that are acknowledged early. */
 static struct master_batch_entry *push(struct master_batches *b, struct master_batch_entry what)
 {
     assert(b->count < b->size);

@@ -58,8 +58,8 @@ static inline struct master_batch_entry *master_batches_at(const struct master_b
     return &b->ring[(b->head + position) % b->size];
 }
 
-/* Returns whether the limits on batches in flight allow closing one of this size. If none is in flight, any credit from
- * the journal suffices. */
+/* Returns whether a batch of this size may be closed, within the journal's limits on bytes and entries in flight. If no
+ * batch is in flight, it may exceed the limit on bytes, unless that is 0. */
 bool master_batches_may_close(const struct master_batches *b, uint32_t bytes);
 
 /* Closes the open batch, and queues it for proposal with its requests. Takes over the reference to payload. */

@@ -81,7 +81,7 @@ static void move_steady(struct master_clock *c, uint64_t now_ns)
     c->ticked_ns = now_ns;
 }
 
-/* Records a jump. The caller has already moved both times. */
+/* Records a jump of the cluster's clock. The caller has already adjusted the wall time and the steady time. */
 static void note_step(struct master_clock *c, int64_t step_ns, uint64_t now_ns)
 {
     if (llabs(step_ns) <= NEAR_NS)
@@ -95,8 +95,8 @@ static void note_step(struct master_clock *c, int64_t step_ns, uint64_t now_ns)
     c->before_ns = now_ns + (uint64_t)c->steady_ns;
 }
 
-/* Loads the unconfirmed jumps from an earlier leader's record, and returns the date of the last change. If that change
- * is long after the record, its leader died before it could store a jump. */
+/* Loads the unconfirmed clock jumps from an earlier leader's record, and returns the date of the namespace's last
+ * change. If that change is dated long after the record, the leader died before it could store a jump. */
 static uint64_t inherit_jumps(struct master_clock *c, uint64_t stored_ns, const struct rec_record *saved)
 {
     uint64_t date_ns;

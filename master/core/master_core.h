@@ -53,8 +53,8 @@ struct master_core {
     _Atomic uint64_t released_index; /* the log index of the last released batch or applied entry; responses carry it */
     _Atomic uint64_t view;           /* counts how often unreleased batches were undone; changes under the write lock */
     _Atomic uint64_t writeback_news; /* counts the changes with META_EFFECT_WRITEBACK */
-    /* Counts of the changes with META_EFFECT_COUNTERS: for all attachments, and for each at attachment %
-     * MASTER_NEWS_SLOTS. */
+    /* How often write-back's counters have changed (META_EFFECT_COUNTERS): in all attachments, and for each attachment
+     * at the index attachment % MASTER_NEWS_SLOTS. */
     _Atomic uint64_t counter_news, slot_news[MASTER_NEWS_SLOTS];
     _Atomic uint64_t led_since_ns; /* when this master began to lead */
     _Atomic uint64_t node;         /* our journal's id */

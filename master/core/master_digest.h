@@ -15,7 +15,8 @@
 #include "base/text.h"
 
 #define MASTER_DIGEST_SIZE 24
-/* The most entries between a digest and the entry that carries it; more are never in flight. */
+/* How many digests of the state are kept. The log entry that carries a digest follows it by at most this many entries,
+ * since more are never in flight. */
 #define MASTER_DIGESTS 4096
 
 struct master_digests {

@@ -28,7 +28,7 @@ struct master_link;
 /* The owner's callbacks, all on the loop. Strings point into the receive buffer, and are valid only during the call. */
 struct master_link_events {
     void *arg;
-    /* Fills in applied, flushed and can_lead, which the journal needs for the attach. */
+    /* Fills in applied, flushed and can_lead for the message with which the master attaches to its journal. */
     void (*attaching)(void *arg, struct msg_link_attach *attach);
     /* Returns 0, or an error if this is the wrong journal. The link then goes down. */
     int (*attached)(void *arg, const struct msg_link_welcome *welcome);

@@ -23,9 +23,9 @@ struct master_home {
     void (*take_back)(struct loop_job *job);
     uint32_t number; /* the loop's index in the applier, set by master_applier_add_home() */
 
-    /* Lets the applier wake a loop whose read responses wait for core.safe or core.view to change. The loop changes
-     * HOME_CONTENT to HOME_WAITS, and checks once more. After an update, the applier changes HOME_WAITS to HOME_WOKEN,
-     * and posts `wake` once. */
+    /* Lets the applier wake a loop whose read responses wait for a batch to become safe (core.safe), or for core.view
+     * to change. The loop changes HOME_CONTENT (nothing waits) to HOME_WAITS, and checks those values once more. After
+     * an update, the applier changes HOME_WAITS to HOME_WOKEN, and posts `wake` once. */
     _Atomic int state; /* enum master_home_state */
     struct loop_job wake;
 };
