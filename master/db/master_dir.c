@@ -28,7 +28,8 @@
 #include "master/db/master_store.h"
 #include "wire/link.h"
 
-/* A restore skips this many ids, so that none is reused. No cluster grants so many between a backup and its loss. */
+/* A restore skips this many ids, so that none is reused. No cluster issues so many between a backup and the cluster's
+ * loss. */
 #define RESTORE_JUMP (1ull << 36)
 #define NEW          ".new" /* the suffix of unfinished files, which are never in use and may be removed */
 

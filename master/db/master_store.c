@@ -106,8 +106,8 @@ static rocksdb_options_t *options_new(rocksdb_cache_t *cache)
     return o;
 }
 
-/* Checks the effective options, which RocksDB stores beside its files, against the two rules at the top of
- * this file. */
+/* Checks the effective options, which RocksDB stores beside its files. They must have atomic_flush, so that all
+ * families are on disk at the same log index, as well as paranoid_checks and exactly our families. */
 static int check_options(const char *path)
 {
     rocksdb_env_t *env = rocksdb_create_default_env();
@@ -345,8 +345,8 @@ int master_store_checkpoint(struct master_store *s, const char *path)
     return take_error(&error);
 }
 
-/* Pauses write-back in a restored database. The stores are ahead of the backup. Counters without an incarnation make
- * write-back wait for cv sync resume. */
+/* Pauses write-back in a restored database, because the stores have changes that the backup lacks. It clears the
+ * incarnation in each attachment's counters, which makes write-back wait for cv sync resume. */
 static int hold_writeback(struct master_store *s, struct master_batch *b)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
