@@ -258,7 +258,8 @@ static const char *op_of(const struct removal_note *note)
     return note->kind == META_RENAMED ? REMOVAL_RENAME : REMOVAL_REPLACE;
 }
 
-/* Finds the name of the holder's key. For a key that was revoked at once, only the id remains. [R] */
+/* Finds the name of the access key that `holder` identifies. If that key was revoked at once and so has no record,
+ * `out` gets only its id. [R] */
 static void find_key(const struct meta *m, uint64_t holder, char *out, size_t size)
 {
     struct rec_record record;

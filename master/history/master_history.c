@@ -9,7 +9,8 @@
 #define SAVE_NS     NS_PER_S
 #define COMMIT_NS   NS_PER_S /* how long a read or a stop waits for pages that are being stored */
 #define ENTRY_BYTES 1536
-/* The most names that are compared in one iteration, which delays the applier by about a millisecond at most. */
+/* The most names that the searches for paths compare in one iteration. They hold the namespace's lock, so this delays
+ * the applier by about a millisecond at most. */
 #define NAMES_BUDGET 32768
 
 void master_history_add(struct master_history *h, enum history_stream stream, const struct rec_history_entry *e)
