@@ -113,8 +113,9 @@ static void end_as_down(struct master_import_wait *w)
     import_wait_end(w, -CV_UFS_FAILED);
 }
 
-/* Gathers the input of the plan. Speculative listings leave a quarter of the listing slots to requests that need them.
- * Inspecting a tree is expensive, so that is done only where the plan could use it. */
+/* Gathers the facts from which import_plan() chooses between a lookup and a listing. Speculative listings leave a
+ * quarter of the listing slots to requests that need them. Inspecting a tree is expensive, so that is done only where
+ * the plan could use it. */
 static struct import_facts facts_of(const struct import_directory *d, const struct master_import_wait *w, uint64_t now)
 {
     struct master_import *m = d->import;
@@ -150,8 +151,8 @@ static struct import_facts facts_of(const struct import_directory *d, const stru
     };
 }
 
-/* Plans the query of the store, and charges its cost. *ret_page is the recursive page that a new listing must request,
- * or NULL. */
+/* Chooses how to query the store, and charges the cost to the directory's budget for speculative listings. *ret_page is
+ * the page of a recursive listing that a new listing must request, or NULL. */
 static struct import_plan plan_for(struct import_directory *d, const struct master_import_wait *w, uint64_t now,
                                    struct flat_page **ret_page)
 {
@@ -164,7 +165,8 @@ static struct import_plan plan_for(struct import_directory *d, const struct mast
             f.walk =
                 import_walk_brings(d, w->oldest_ns) || (w->for_job && import_listing_brings(d)) ? SAYS_YES : SAYS_NO;
         } else if (p.action == PLAN_QUERY_FLAT) {
-            /* If the page was fetched for the directory's date, that fetch has already counted the visit. */
+            /* If the page was fetched to find the directory's modification time, that fetch has already counted this
+             * visit towards a recursive listing. */
             const bool by_date = !import_flat_page_of(d, w->oldest_ns) && f.has_page;
             *ret_page = by_date ? NULL
                                 : import_flat_visit(&d->import->flat, d->attachment, import_prefix_of(d),
@@ -280,7 +282,8 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
     if (w->undated.n)
         return import_date_request(d, w);
     struct listing *l = d->listing;
-    /* This request is a retry after a progress report. Keep its first oldest_ns, which delays have shifted. */
+    /* This request is a retry after a progress report. Keep the first attempt's limit on the listing's age (oldest_ns),
+     * since the retry's limit is later. */
     if (l && w->changes && l->owed.until_ns && l->owed.session == w->session) {
         w->oldest_ns = min(w->oldest_ns, l->owed.oldest_ns);
         l->owed.until_ns = 0;
@@ -441,8 +444,8 @@ void master_import_forget_writable(struct master_import *m)
     m->written_ns = clock_ns();
 }
 
-/* Returns whether a progress report is due. The deadline counts from the last progress, but only the client can extend
- * it. */
+/* Returns whether to tell the waiting client that the listing makes progress. The request's timeout should count from
+ * the last progress, but only the client can extend its deadline, by retrying. */
 static bool is_progress_report_due(const struct master_import_wait *w, const struct listing *l, uint64_t now)
 {
     const uint64_t progress_ns = l->begun || l->given ? (uint64_t)l->watch.progress_ns : w->import->progress_ns;

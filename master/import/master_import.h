@@ -131,7 +131,8 @@ struct master_import_sink {
     /* Returns whether the directory has subdirectories, and its whole tree is listed and has fewer than `names` names.
      * May be NULL. */
     bool (*is_small_tree)(void *arg, uint64_t directory, uint32_t names);
-    /* Returns an attachment's freeze, without its digest. May be NULL. */
+    /* Returns the record of whether and at which time the attachment is frozen, without the digest of its files. May be
+     * NULL. */
     struct rec_freeze (*freeze)(void *arg, uint32_t attachment);
 };
 void master_import_done(struct master_import_batch *b, int error);
@@ -143,7 +144,8 @@ struct master_import_wait {
     struct text prefix; /* the directory's key according to the caller; empty: not given */
     uint64_t directory;
     struct text name; /* the wanted name, or empty for all; valid until the wait ends */
-    /* If not empty, only the dates of these directories are wanted (undated_next()); valid until the wait ends. */
+    /* If not empty, only the modification times of these directories are wanted (undated_next()); valid until the wait
+     * ends. */
     struct text undated;
     uint64_t oldest_ns;    /* a query that began at this time or later is fresh enough */
     uint64_t staleness_ns; /* how long the result also serves later requests */

@@ -35,8 +35,9 @@ void import_bookmark_resume(struct listing *l)
     }
 }
 
-/* Saves no position once names were left out, because a resumed listing would forget them. The position must also be
- * the cursor's last key, since only that resumes a listing in every store. */
+/* Notes the position from which an interrupted listing could resume. It notes none once the listing has left out names
+ * that cannot be shown, because a resumed listing would not report them. The position must also be the cursor's last
+ * key, since only that resumes a listing in every store. */
 void import_bookmark_offer(struct listing *l, uint64_t names)
 {
     if (names < l->mark_names + bound(master_bookmark_names) || l->mark_key.n || l->cursor.by_levels ||

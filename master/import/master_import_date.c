@@ -24,7 +24,8 @@
 
 struct dating;
 
-/* The search for one directory's date, or the request of the parent's recursive page. */
+/* The search for one directory's modification time, or the request for one page of a recursive listing of the
+ * parent. */
 struct search {
     struct dating *of;
     struct ufs_op op;
@@ -37,7 +38,8 @@ struct search {
 struct dating {
     struct list link;
     struct import_lookup
-        /* Has the waiting requests. Its name lists their directories, and its `extra` has the results. */
+        /* The lookup that has the waiting requests. Its name lists the directories whose modification times they need,
+         * and its `extra` has the results. */
         *lookup;
     uint64_t oldest_ns;
     uint32_t count, running;
@@ -50,8 +52,8 @@ static struct master_import *import_of(const struct dating *g)
     return g->lookup->of->import;
 }
 
-/* Completes the request for dates. A directory whose listing was refused keeps its current time, because a bucket
- * policy may allow listings only deeper in the tree. */
+/* Completes the request for the modification times of directories. A directory whose listing was refused keeps its
+ * current time, because a bucket policy may allow listings only deeper in the tree. */
 static void dating_end(struct dating *g)
 {
     struct import_lookup *k = g->lookup;
@@ -137,8 +139,8 @@ static int read_entry(struct ufs_op *op, const struct ufs_entry *e)
     return 0;
 }
 
-/* Takes a directory's date from a page. Returns 1 if s->prefix is now that of a subdirectory, whose time the directory
- * borrows. */
+/* Computes a directory's modification time from a page of keys. A directory without objects may take the time of its
+ * last subdirectory. This then returns 1, and sets s->prefix to that subdirectory. */
 static int read_page(struct search *s, const struct flat_page *p)
 {
     const struct text prefix = import_text(&s->prefix);
@@ -221,8 +223,8 @@ static void on_flat_page(struct ufs_op *op)
     search_all(s->of);
 }
 
-/* Returns a page of a recursive listing to request, or NULL. A program that visits many directories by path earns such
- * pages, as its lookups in them would. */
+/* Returns a page of a recursive listing to request, or NULL. Fetching a directory's modification time counts as a
+ * visit, as a lookup in it does. Enough visits justify such a page, which serves many directories. */
 static struct flat_page *earned_page(const struct dating *g)
 {
     const struct import_directory *d = g->lookup->of;

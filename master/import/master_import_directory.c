@@ -154,8 +154,8 @@ uint64_t import_as_of_ns(const struct import_directory *d)
     return f.versions ? f.as_of_ns : 0;
 }
 
-/* Serves a wait from the frozen rows. In the state FREEZE_CLOSED, an attachment may still have a directory without all
- * its names. */
+/* The names of a frozen attachment no longer change, so this ends the wait without a query of the store. While the
+ * freeze is still being verified (FREEZE_CLOSED), a directory may lack names, so the wait may get -CV_BUSY. */
 bool import_freeze_serves(struct import_directory *d, struct master_import_wait *w)
 {
     const struct rec_freeze f = import_freeze_of(d);

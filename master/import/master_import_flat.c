@@ -80,8 +80,8 @@ bool flat_page_has_below(const struct flat_page *p, struct text prefix)
     return first < flat_page_count(p) && import_is_below(key_at(p, first), prefix);
 }
 
-/* Returns whether the page has all keys of the directory. If the page has none of them, the directory is newer than the
- * page. */
+/* Returns whether the page has all keys of the directory. A page without any of them does not count, because the
+ * directory was then created after the page was fetched. */
 static bool has_directory(const struct flat_page *p, struct text prefix)
 {
     const int order = text_compare(prefix, import_text(&p->after));

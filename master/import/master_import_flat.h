@@ -81,8 +81,8 @@ const struct flat_page *import_flat_preview(const struct import_flat *f, uint32_
 /* Returns any cached page that covers the directory, even one that may not serve a listing. */
 const struct flat_page *import_flat_any(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                         uint64_t oldest_ns, uint64_t now);
-/* Counts a program's visit to this directory, which earns credit for a recursive listing. `found` means that a cached
- * page covers it. Returns an empty page for the caller to request, or NULL. */
+/* Counts a program's visit to this directory, since enough visits justify the cost of a recursive listing. `found`
+ * means that a cached page covers the directory. Returns an empty page for the caller to request, or NULL. */
 struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, struct text prefix, bool found,
                                     uint64_t now);
 /* Adds a filled page to the cache, which then owns it. */

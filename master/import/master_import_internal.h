@@ -42,7 +42,8 @@ struct listing {
     bool begun, requesting, more, importing; /* importing: the namespace has a batch or a removal to do */
     bool progress;                           /* the current page has delivered entries */
     bool guess; /* the listing is speculative, and continues only while its directory's lookups have paid for it */
-    /* The price of each page of a speculative listing, in HEADs, which the directory's lookups must have earned. */
+    /* The cost of each page of a speculative listing, in HEAD requests. Each lookup in the directory adds to a budget,
+     * which must cover this cost. */
     uint32_t page_price;
     struct ufs_watch watch; /* the listing's progress, which includes imports and the removal of unlisted names */
     /* When the listing really began; requested_ns may be the time of an older cached page or resumed listing. */
@@ -69,7 +70,8 @@ struct listing {
     struct import_seen seen;
     struct directory_date date;
     struct master_import_sweep sweep;
-    /* Set if reports_changes; the namespace owns it during a batch or the removal of unlisted names. */
+    /* The changes that the listing has found, if reports_changes is set. The namespace owns this field while it imports
+     * a batch or removes unlisted names. */
     struct meta_changes changes;
     struct meta_changes left_out; /* names that cannot be shown */
     bool reports_changes;         /* a waiting request wants the changes */
@@ -100,7 +102,8 @@ struct import_lookup {
     uint64_t requested_ns;
     enum meta_sought sought;
     bool known; /* the namespace has the name, and removes it if the store has lost it */
-    /* A listing has imported names during this lookup; that listing may be older, and may include this name. */
+    /* A listing has imported names during this lookup. It may have added this name from an older state of the store, so
+     * a lookup that finds nothing must remove the name. */
     bool overtaken;
     bool head_only;    /* the HEAD's result decides whether to check for keys below the name */
     bool alone;        /* no directory of the same name is expected beside the object */
@@ -191,8 +194,9 @@ void import_tree_stop(struct master_import *m);
 void import_tree_fini(struct master_import *m);
 /* Returns whether the directory's whole tree was listed, and its keys fit into one page. */
 bool import_tree_is_small(const struct import_directory *d);
-/* Counts a use of a directory that has expired or soon will, as credit for one recursive listing of a surrounding tree.
- * Refreshing the directory alone would cost `heads` HEADs. Returns whether such a listing runs. */
+/* Counts a use of a directory whose listing has expired or soon will. Refreshing the directory alone would cost `heads`
+ * HEAD requests, and that amount is added to the budget for one recursive listing of a surrounding tree. Returns
+ * whether such a listing runs. */
 bool import_tree_pay(struct import_directory *d, const struct master_import_wait *w, uint32_t heads, uint64_t now);
 /* Returns whether a running recursive listing of a tree can reach this directory within a few pages. */
 bool import_tree_brings(const struct import_directory *d, uint64_t now);
@@ -227,8 +231,9 @@ int import_set_prefix(struct import_directory *d, struct text prefix); /* Errors
 struct rec_freeze import_freeze_of(const struct import_directory *d);
 /* Returns the value for ufs_op.as_of_ns in the directory's requests. */
 uint64_t import_as_of_ns(const struct import_directory *d);
-/* Ends the wait if the attachment is frozen, and returns whether it did. If not, w may now wait for all names, because
- * a lookup would show the current object. */
+/* Ends the wait if the attachment is frozen, and returns whether it did. If the attachment is being frozen by object
+ * versions, w then waits for a whole listing, because a lookup would show the current object instead of the frozen
+ * version. */
 bool import_freeze_serves(struct import_directory *d, struct master_import_wait *w);
 /* Hadoop's older connectors and EMR mark a directory with an empty object of this suffix. Write-back would not move or
  * delete it with its directory, so it stays a file in writable attachments. */
@@ -249,14 +254,15 @@ bool import_has_unique_names(const struct import_directory *d);
 /* Returns the cached page of the directory's direct entries (its preview), or NULL if there is none with entries.
  * Unless import_is_plain(), the entries lack metadata, and only distinguish files from directories. */
 const struct flat_page *import_preview_of(const struct import_directory *d, uint64_t oldest_ns);
-/* Returns the cached page of the directory's direct entries, but only if it has just been fetched for the directory's
- * date and may serve a listing. */
+/* Returns the cached page of the directory's direct entries, but only if it has just been fetched to find the
+ * directory's modification time, and may serve a listing. */
 const struct flat_page *import_dating_preview_of(const struct import_directory *d, uint64_t oldest_ns);
 
 /* Ends a wait. After a store's failure, a wait with an expired result stays until it is known whether the store is
  * down. */
 void import_wait_end(struct master_import_wait *w, int result);
-/* Returns whether the request waits for the whole listing. A job does, so that it does not pay for its name twice. */
+/* Returns whether the request waits for the whole listing. A job that wants many names does, so that its name does not
+ * cost both a lookup and a listing. */
 static inline bool import_waits_for_all(const struct master_import_wait *w)
 {
     return w->job_names >= IMPORT_PAGE_HEADS;

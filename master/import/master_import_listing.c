@@ -138,8 +138,8 @@ static void end_purchase(const struct listing *l)
     import_listing_resume(m);
 }
 
-/* Ends the listing, and responds to its waiters with its first error. If a caller is yet to return for the changes
- * (l->owed), this only starts a timer, and the listing ends later. */
+/* Ends the listing, and responds to its waiters with its first error. If a caller got a progress report and will retry
+ * to fetch the list of changes (l->owed), this only starts a timer, and the listing ends later. */
 static void listing_end(struct listing *l)
 {
     struct import_directory *d = l->of;

@@ -518,7 +518,8 @@ static int lookup_send(struct import_lookup *k, const struct master_import_wait 
     k->no_directory = page_denies_directory(k, w);
     k->alone |= k->no_directory;
     k->head_only |= k->alone;
-    /* A name that needs escaping may depend on a directory, so its HEAD alone is not enough. */
+    /* The escaped form of a name may depend on whether a directory has the same name, so a HEAD without a LIST is not
+     * enough for it. */
     k->head_only &= in_bucket && k->key.n == d->prefix.n + k->name.n;
     k->head_only |= in_bucket && import_name_is_beside(name_of(k));
     k->questions = 1 + (in_bucket && !k->head_only);

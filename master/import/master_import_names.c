@@ -51,8 +51,8 @@ static int emit_name(struct text component, bool beside, const struct ufs_entry 
     return 0;
 }
 
-/* Passes on the objects that were held back, once this key has reached or passed the key of a directory of
- * their name. */
+/* An object is held back while a directory of the same name may still follow in the listing. This passes on the objects
+ * for which `key` has reached or passed that directory's key. */
 static int release_held(struct import_names *n, const struct text *key, const struct import_names_out *out)
 {
     int r = 0;

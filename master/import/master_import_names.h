@@ -31,7 +31,8 @@ void import_names_fini(struct import_names *n);
  * -ENOMEM; those of out->name. */
 int import_names_add(struct import_names *n, struct text component, const struct ufs_entry *e,
                      const struct import_names_out *out);
-/* Returns whether other objects than the last added one are held back. */
+/* An object is held back until it is known whether a directory has the same name. Returns whether any object other than
+ * `last` is held back. */
 bool import_names_holds_earlier(const struct import_names *n, const struct ufs_entry *last);
 /* Passes on all objects that are still held back. Call it at the listing's end. */
 int import_names_end(struct import_names *n, const struct import_names_out *out);
@@ -42,5 +43,6 @@ static inline bool import_name_is_beside(struct text name)
     return name.n > 3 && memcmp(name.p, "%~=", 3) == 0;
 }
 
-/* Converts a component (without '/') to a name. Errors: -ENOTSUP if it has none; -ENOMEM. */
+/* Converts one component of a key (without '/') to a file name. beside: a directory has the same name, so the file's
+ * name is escaped. Errors: -ENOTSUP if no file name can represent it; -ENOMEM. */
 int import_name_of(struct text component, bool beside, struct buf *name);

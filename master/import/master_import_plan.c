@@ -76,7 +76,8 @@
 /* The least time between two fetches of a directory's first page, since write-back may outdate each one at once. */
 #define PREVIEW_PAUSE_NS (10 * NS_PER_S)
 #define LOOKUP_CREDIT    (2 * IMPORT_PAGE_HEADS) /* the credit of a lookup that sends a HEAD and a LIST */
-/* The pages of credit that a first speculative listing needs: three lookups with a LIST earn them. */
+/* Lookups in a directory earn a budget (credit) for speculative listings. The first listing needs the credit for this
+ * many pages, which three lookups with a LIST earn. */
 #define FIRST_PAGES 6u
 
 static bool count_lookup(struct import_account *a, uint64_t now)
@@ -110,8 +111,9 @@ static uint64_t pages_of(const struct import_account *a)
     return (a->names - (a->listed && a->names)) / IMPORT_PAGE_KEYS + 1;
 }
 
-/* Returns the credit that one page of a listing costs. The first listing may send a HEAD for the metadata of each
- * name. Later ones remember that of files, but repeat the HEAD for the owner and mode of each subdirectory. */
+/* Returns the cost of one page of a listing, in HEAD requests. The first listing may send a HEAD for the metadata of
+ * each name. Later ones remember the metadata of files, but repeat the HEAD for the owner and mode of each
+ * subdirectory. */
 static uint32_t page_price_of(const struct import_facts *f)
 {
     const struct import_account *a = &f->account;
@@ -121,8 +123,8 @@ static uint32_t page_price_of(const struct import_facts *f)
     return IMPORT_PAGE_HEADS + (uint32_t)min(heads, (uint64_t)IMPORT_PAGE_KEYS);
 }
 
-/* Returns whether the directory's lookups have earned a speculative listing. Where a cached first page serves lookups,
- * the first two do not justify importing all names. */
+/* Returns whether the directory's lookups have cost enough to justify a speculative listing. Where a cached first page
+ * serves the lookups, the first two lookups do not justify importing all names. */
 static bool has_earned_listing(const struct import_facts *f)
 {
     const uint64_t pages = pages_of(&f->account);
@@ -130,9 +132,9 @@ static bool has_earned_listing(const struct import_facts *f)
     return f->account.credit >= (is_bet ? max(2 * pages, (uint64_t)FIRST_PAGES) : pages) * page_price_of(f);
 }
 
-/* Returns the credit that a lookup earns, in HEADs. Without the cache, a new file costs a HEAD and a GET, and we allow
- * twice that. So a lookup by one HEAD leaves two for the listing. It earns only one if the file is known, or if the
- * listing may never end. */
+/* Returns how much a lookup adds to the budget (credit) for speculative listings, in HEAD requests. Without Curvine,
+ * reading a new file costs a HEAD and a GET, and we allow twice that: four requests. So a lookup by one HEAD, with the
+ * GET, leaves two for the listing. It adds only one if the file is known, or if the listing may never end. */
 static uint32_t credit_for(const struct import_facts *f, const struct master_import_wait *w)
 {
     const bool previewed = f->previewing || f->has_preview;
@@ -144,8 +146,9 @@ static uint32_t credit_for(const struct import_facts *f, const struct master_imp
     return w->known || is_large(&f->account) ? 1 : 2;
 }
 
-/* Adds a lookup's credit to the directory, and returns whether a new period begins. Credit lasts as long as the
- * responses that earned it. A program that polls for one name has no use for a listing. */
+/* Adds a lookup's share to the directory's budget (credit) for speculative listings. The budget restarts at 0 when the
+ * responses that earned it have expired; returns whether it did. Repeated lookups of one name add nothing except in a
+ * burst, since a program that polls has no use for a listing. */
 static bool add_credit(struct import_facts *f, const struct master_import_wait *w, bool burst)
 {
     struct import_account *a = &f->account;
@@ -162,8 +165,8 @@ static bool add_credit(struct import_facts *f, const struct master_import_wait *
     return is_new;
 }
 
-/* Converts the reported uses of an expiring listing to credit, in HEADs. Uses are reported when their count has
- * doubled, and are worth at most the directory's pages. */
+/* Converts the reported uses of an expiring listing to a budget for renewing it, in HEAD requests. Uses are reported
+ * when their count has doubled. They earn at most the cost of listing all the directory's pages. */
 static uint32_t worth_in_heads(const struct master_import_wait *w)
 {
     if (w->uses == IMPORT_RENEW_USES)
@@ -281,7 +284,7 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
     }
     const bool is_small = a->names < IMPORT_PAGE_KEYS;
     /* Without speculative listings, list only if all names are needed or lookups come in a burst. In a bucket, a burst
-     * is worth one page at most, and no listing that sends a HEAD for each subdirectory every time. */
+     * justifies only a listing of one page, and only if it does not send a HEAD for each subdirectory every time. */
     const bool is_cheap = is_small && !(a->subdirectories && f->restores && f->guess == GUESS_LISTED);
     if (!guesses && !(w->name.n && serves_later && f->is_bucket))
         return needs_all || (burst && (is_cheap || !f->is_bucket)) ? PLAN_LIST : PLAN_LOOKUP;

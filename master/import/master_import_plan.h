@@ -12,7 +12,7 @@
 #define IMPORT_PAGE_HEADS 13u   /* this many HEADs cost as much as one page, at the prices of S3 */
 #define IMPORT_RENEW_USES 4u    /* this many uses renew an expiring listing; fewer may all come from one command */
 
-/* A directory's known size, and the credit that its lookups have earned towards speculative listings. */
+/* A directory's known size, and its budget (credit) for speculative listings, which grows with each lookup in it. */
 struct import_account {
     uint64_t names;             /* a lower bound of the directory's number of names */
     bool listed;                /* `names` was exact at the last listing */
@@ -68,7 +68,8 @@ struct import_plan {
     } action;
     /* Where a new listing gets its keys. */
     enum import_source { FROM_STORE, FROM_PAGE, FROM_BOUGHT_PAGE, FROM_TREE_PAGE, FROM_RENEWAL } source;
-    /* A lookup may use the directory's cached first page, and fetch the first page of the name itself. */
+    /* The lookup may use the parent's cached first page of entries. If the name is a directory, the lookup may also
+     * fetch that directory's first page. */
     bool by_preview;
     /* The cost of the plan. */
     struct import_account account; /* the account after the charge */

@@ -208,7 +208,8 @@ static int skip_unvisited(struct renewal *t)
     return buf_append(&t->cursor.last, LAST_CHARACTER, strlen(LAST_CHARACTER));
 }
 
-/* Passes this listing's credit to a parallel one that has already listed the keys which this one has reached. */
+/* Passes this listing's unspent budget of requests to a parallel listing of the tree, if that one has already listed
+ * the keys which this one has reached. */
 static void pass_credit_on(struct renewal *t)
 {
     const struct text last = import_text(&t->cursor.last);
@@ -252,8 +253,8 @@ static void request_page(struct renewal *t)
     t->heads -= IMPORT_PAGE_HEADS;
     t->requesting = true;
     t->page_ns = clock_ns();
-    /* Only a request without a continuation token closes the gap: a token may name the key that was next when it was
-     * made, as Azure's does. */
+    /* gap_ns says since when we may have missed new keys right after the last listed one. Only a request without a
+     * continuation token finds those: a token may name the key that was next when it was made, as Azure's does. */
     if (!t->cursor.token.n)
         t->gap_ns = t->page_ns;
     t->op = (struct ufs_op){.deadline_ns = t->page_ns + PAGE_NS, .one_page = true, .cursor = &t->cursor};
@@ -390,8 +391,8 @@ static struct renewal *branch_new(const struct renewal *t, struct import_directo
 }
 
 /* Starts a parallel listing (a branch) at the directory if the renewal lags behind the lookups. Each lookup adds its
- * cost in HEADs to the renewal's credit (t->heads), and each page subtracts its own cost. So unspent credit shows the
- * lag. Returns the new branch, which takes over the credit, or else t. */
+ * cost in HEADs to the renewal's budget (t->heads), and each page subtracts its own cost. So an unspent budget shows
+ * the lag. Returns the new branch, which takes over the budget, or else t. */
 static struct renewal *branch_if_behind(struct renewal *t, struct import_directory *d, uint64_t now)
 {
     const bool is_behind = t->requesting && t->heads >= BEHIND_PAGES * IMPORT_PAGE_HEADS && !has_arrived(t, d);
@@ -503,8 +504,8 @@ void import_tree_leave(struct listing *l)
     loop_timer_start(m->loop, &m->renewals_timer, clock_ns());
 }
 
-/* Returns the tree listing whose next page the directory's listing should wait for, or NULL. A directory's listing pays
- * for two pages at most. */
+/* Returns the recursive listing whose next page the directory's listing should wait for, or NULL. A directory's listing
+ * waits for two such pages at most. */
 static struct renewal *choose_page(struct listing *l, uint64_t now)
 {
     struct import_directory *d = l->of;

@@ -32,7 +32,7 @@
 #define CHILD_KEYS_MAX     (7 * IMPORT_PAGE_KEYS) /* a larger subdirectory may get a separate walk */
 #define DESCRIBED_KEYS_MAX 100u                   /* the HEADs of a larger directory saturate the connection anyway */
 #define AHEAD_MIN          8u                     /* the fewest directories that are imported together */
-/* The timeout of a prefetch for a tree walk. Its directories are then listed alone. */
+/* The timeout of a prefetch for a tree walk. After it, each directory gets its own listing. */
 #define SPAN_NS (3 * NS_PER_S)
 
 struct span {
