@@ -10,8 +10,8 @@
 
 /* ---- keys ---- */
 
-/* Determines the principal's key and rights. Without a key of its own, the principal gets the holder's newest. id_map
- * may be NULL. */
+/* Determines the key and the rights of an authenticated peer (the principal). If it names no key, it gets the newest
+ * key of its holder. id_map may be NULL. */
 static int resolve_principal(struct master_core *core, struct auth_principal *p, struct buf *id_map)
 {
     char holder[HOLDER_TEXT_SIZE];

@@ -15,8 +15,8 @@ int master_keys_admit(struct auth_principal *p, void *net);
 /* Appends the id map of a principal that was admitted, if it has one. Errors: as master_keys_admit(); -ENOMEM. */
 int master_keys_id_map(struct master_core *core, const struct auth_principal *p, struct buf *id_map);
 
-/* Sets the rights of a MSG capability to those of the worker's client. They borrow from *id_map. Errors: those of the
- * message. */
+/* With MSG capability, a worker asks which files one of its clients may use. This gives the request that client's
+ * rights, which borrow from *id_map. Errors: those of the message. */
 int master_keys_begin_capability(struct master_net *n, struct meta_request *q, struct buf *id_map);
 /* Adds the details of the worker's client to the response to MSG capability. */
 int master_keys_end_capability(struct master_net *n, struct meta_request *q, struct buf *texts);
@@ -25,8 +25,9 @@ int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, stru
                        struct buf *texts);
 int master_keys_status(struct master_net *n, struct msg_auth_status_response *ret, struct buf *texts);
 
-/* Returns the access mode that cv auth close or open last stored. Without one it returns the leader's mode, so a key
- * file that is added later changes nothing. It stores "closed" and "tls", so that backups have them too. */
+/* Returns the access mode that cv auth close or open last stored. If none is stored, it returns the mode that the
+ * leader runs in, so a key file that is added later changes nothing. It stores that mode if it is "closed" or "tls", so
+ * that backups have them too. */
 enum access_mode master_keys_mode(struct master_net *n);
 
 /* In a closed cluster, replaces *params with a list whose secrets are encrypted. For an existing attachment, it adds

@@ -336,8 +336,8 @@ static bool refuses_requester(struct master_net *n, struct rpc_request *rpc)
     return true;
 }
 
-/* Returns whether to delay the response to a query for the leader. That helps if the sender searches for a leader and
- * knows of the last one, so this master may be the next. */
+/* Returns whether to delay the response to a query for the leader. That helps if the sender searches for a new leader,
+ * and we know of none later than the one that it has lost. This master may then be elected next. */
 static bool may_wait(struct master_net *n, struct rpc_request *rpc)
 {
     struct msg_leader m;

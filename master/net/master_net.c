@@ -47,7 +47,8 @@
 #define ROUNDS_MAX    16   /* a request that needs rows from the database's memory this often moves to a file thread */
 #define REQUESTED_MAX 4096 /* the most names that one request looks up in stores: a path has no more */
 
-/* The least pause before the retry of a request that waits for a delegation, or renews a session that was silent. */
+/* The least pause before the retry of a request that waits for a delegation, or renews a session that had stopped
+ * renewing its leases. */
 #define AGAIN_MIN_NS (NS_PER_MS / 2)
 #define AGAIN_MAX_NS (100 * NS_PER_MS)
 

@@ -51,7 +51,8 @@ struct master_net {
     struct loop_timer leader_waiters_timer; /* expires for the oldest delayed query */
     struct list uncertain;                  /* responses that need a confirmation of the leadership, by executed_ns */
     struct held_responses idle;             /* long polls that wait until core.writeback_news changes */
-    /* Long polls with awaits_counters, which wait until core.slot_news changes. */
+    /* Write-back's long polls that wait only for a change of their attachment's counters, which core.slot_news
+     * signals. */
     struct held_responses idle_polls[MASTER_NEWS_SLOTS];
     uint64_t counter_news; /* core.counter_news when idle_polls were last checked */
     uint32_t held_count;   /* the number of responses in `idle` and `idle_polls` */
@@ -73,7 +74,8 @@ struct net_request {
     struct list link; /* link in the list `arrived`, `waiting` or `spare` */
     struct io_op fetch;
     uint64_t received_ns, view;
-    /* For a session's renewal: the number of its stream of notices, and the response's held_stamp. */
+    /* For the response to a session's renewal: the id of the session's stream of lease notices, and the stamp of the
+     * leader's last query for the directories that a mount's kernel still references. */
     uint64_t holder, held_stamp;
     struct hops hops;
     uint8_t op;           /* enum master_op */
@@ -153,7 +155,8 @@ struct master_peer;
 struct master_peers {
     pthread_mutex_t lock;
     struct list strangers; /* connections that a closed cluster would refuse */
-    /* Remembers the hard-linked files that were reached inside a subtree. */
+    /* Remembers the hard-linked files that a client has reached by a name inside the subtree to which its key is
+     * limited. */
     _Atomic uint64_t reached[META_REACHED_SLOTS];
 };
 

@@ -177,8 +177,8 @@ static int grant_error(const struct net_request *q)
 {
     struct master_workers_stats w;
     master_workers_get_stats(q->net->o->workers, clock_ns(), &w);
-    /* Report CV_NO_SPACE only if the workers are full. If there is free space now, its worker was away when the core
-     * placed the block. */
+    /* Report CV_NO_SPACE only if the workers are full. If there is free space now, the worker that has it was
+     * unavailable when the core tried to place the block. */
     return w.capacity && !w.awaited_bytes && w.dirty >= w.capacity - w.capacity / 16 ? -CV_NO_SPACE : -CV_NO_WORKER;
 }
 

@@ -82,7 +82,8 @@ uint32_t master_peers_strangers(struct master_peers *all, struct buf *list, uint
     return count;
 }
 
-/* Returns whether a closed cluster would refuse this peer, unless it can use the unix socket instead. */
+/* Returns whether the peer has a daemon's rights without having proved a key. A closed cluster would refuse such a
+ * peer, unless it can use the unix socket instead. */
 static bool is_stranger(const struct auth_principal *who)
 {
     return who->proof == AUTH_BY_NOTHING && who->role == AUTH_DAEMON;
