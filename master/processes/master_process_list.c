@@ -126,7 +126,8 @@ int master_process_list_processes(struct master_process_list *r, uint8_t role, u
     return result;
 }
 
-/* Uses the reading with the later time of a process's last two, because a delayed check-in looks like a slow clock. */
+/* Of a process's last two clock readings, this uses the one that is further ahead, because a delayed check-in looks
+ * like a slow clock. */
 int master_process_list_clocks(struct master_process_list *r, uint64_t now_ns, struct buf *readings)
 {
     int result = 0;
