@@ -30,8 +30,8 @@ struct account {
     struct store_months months;
     struct buf served[2];  /* the reads of this month and the last: a struct rec_served for each subtree */
     uint32_t counted_from; /* the first month whose reads were all counted; never 0 */
-    /* An unconfirmed date has changed the account's month. The account is not saved, so its record keeps the earlier
-     * months. */
+    /* The cluster's clock has moved the account into another month, but that date is not confirmed yet. Meanwhile the
+     * account is not saved, so its record keeps the earlier months. */
     bool on_trial;
 };
 
@@ -122,8 +122,8 @@ static struct account *account_load(struct master_costs *c, const struct meta_at
     return a;
 }
 
-/* Reloads an account after a wrong date, and adds the counts from under that date to it. Returns NULL without
- * memory. */
+/* Reloads a usage account from its record after the cluster's date has proved wrong, and adds the usage that was
+ * counted under the wrong date. Returns NULL without memory. */
 static struct account *account_roll_back(struct master_costs *c, struct account *wrong,
                                          const struct meta_attachment_row *row)
 {

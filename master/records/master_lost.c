@@ -172,8 +172,9 @@ static void recheck_record(struct master_lost *l, const struct file *was, bool r
         store(l, &f);
 }
 
-/* Returns whether a report is about a block that the file has now, since a reader with an old layout may miss blocks
- * that are not lost. A worker reports a frozen block only after it has tried the store and all other workers. */
+/* Returns whether a report of a lost block is about a block that the file has now, since a reader with an old layout
+ * may miss blocks that are not lost. A worker reports a block of a frozen attachment only after it has tried the store
+ * and all other workers. */
 static bool is_report_current(struct master_lost *l, const struct lost_event *n)
 {
     struct rec_extent e;
