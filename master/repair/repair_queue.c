@@ -288,7 +288,8 @@ void repair_queue_fini(struct repair_queue *q)
 
 /* ---- workers ----------------------------------------------------------------------------------------------------------- */
 
-/* Counts the tasks that the worker has already taken too, because a restarted worker has forgotten them. */
+/* Returns whether the worker has repair tasks. Tasks that it has already taken count too, because a restarted worker
+ * has forgotten them. */
 bool repair_queue_has_work(const struct repair_queue *q, uint64_t worker)
 {
     const struct runner *r = runner_find(q, worker);

@@ -39,7 +39,7 @@ bool repair_queue_add(struct repair_queue *q, uint64_t inode, uint64_t due_ns);
 uint32_t repair_queue_due(struct repair_queue *q, uint64_t now_ns, uint64_t *inodes, uint32_t max);
 /* Records the result of checking a file with MSG repair_scan. rows: all its rows, or NULL if the scan failed. */
 void repair_queue_checked(struct repair_queue *q, uint64_t inode, const struct wire_list *rows, uint64_t now_ns);
-/* Counts none of the file's blocks as short of replicas, until its next check. */
+/* Stops counting the file's blocks as lacking replicas, until the file's next check. */
 void repair_queue_not_short(struct repair_queue *q, uint64_t inode);
 void repair_count_add(struct repair_count *c, const struct rec_repair_row *row);
 
