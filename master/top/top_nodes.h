@@ -64,7 +64,7 @@ void top_nodes_fini(struct top_nodes *t);
 struct top_node *top_nodes_find(const struct top_nodes *t, enum row_kind kind, uint64_t id);
 /* Finds or creates a node, and marks it as seen. Returns NULL at the limit of nodes. */
 struct top_node *top_nodes_get(struct top_nodes *t, enum row_kind kind, uint64_t id, uint64_t now_ns);
-/* Clears the leader's facts about the node, and returns their row for new cells. */
+/* Clears what the leader has recorded about the node, and returns the row to which the caller adds the new values. */
 struct rows *top_node_describe(struct top_node *n, struct text name);
 /* Sets the node's state. A change into or out of a bad state adds an event, and so does each change of a job's
  * state. */
@@ -89,7 +89,7 @@ struct top_sums {
 struct top_sums top_nodes_sum(const struct top_nodes *t, enum row_kind kind, uint64_t now_ns);
 void top_nodes_write(const struct top_nodes *t, uint64_t now_ns, uint64_t wall_ns, struct rows *w);
 
-/* Returns the single row in a node's `about` or `figures`. */
+/* Returns the single row of a node's `about` (what the leader knows of it) or `figures` (what it reports). */
 static inline struct row top_half(const struct rows *half)
 {
     return row_first(rows_bytes(half), ROW_SELF);

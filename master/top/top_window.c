@@ -121,8 +121,8 @@ static uint64_t *spent_in(struct layer layers[LAYERS_MAX], struct text name)
     return &l->spent_ns;
 }
 
-/* Writes a row for each operation. Its share of the time refers to its own layer, because one request passes several
- * layers. */
+/* Writes a row for each operation. Its share of the time is relative to all operations of the same software layer,
+ * because one request passes several layers. */
 void top_window_write_ops(const struct top_window *win, uint64_t now_ns, struct rows *w)
 {
     struct layer layers[LAYERS_MAX] = {0};
