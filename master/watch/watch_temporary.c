@@ -83,8 +83,8 @@ void watch_temporary(struct master_watch *w, struct findings *f)
         const struct master_vanished v = master_workers_next_vanished(w->o.workers, w->vanished.worker, clock_ns());
         if (v.worker != w->vanished.worker || v.last_contact_ns != w->vanished.last_contact_ns)
             w->vanished = (struct vanished_search){v.worker, v.last_contact_ns};
-        /* With any pinned data, keep a worker that is still in: pinned blocks are spread over all workers, and nobody
-         * records where. */
+        /* If any data is pinned, do not forget a vanished worker that is still in the placement: pinned blocks are
+         * spread over all workers, and nobody records where. */
         const int needed = !v.worker ? -ENOENT : has_pins && v.in ? 1 : search(w, &w->vanished);
         if (needed < 0)
             return;
