@@ -113,9 +113,9 @@ static void age(struct complaint *all, size_t count, uint64_t life_ns, uint64_t 
             *c = (struct complaint){0};
 }
 
-/* Expires the complaints about a worker. Other workers cannot renew theirs, because they avoid a blamed peer. So theirs
- * last longer while a client's complaint stands. Otherwise the verdict would end every few seconds, and readers would
- * wait for copies from that peer until it is back. */
+/* Expires the complaints about a worker. Other workers cannot renew their complaints, because they avoid a blamed peer.
+ * So those complaints last longer while a client's complaint stands. Otherwise the worker would count as healthy again
+ * every few seconds, and readers would wait for copies from it until it really recovers. */
 static void age_witnesses(struct master_service *s, uint64_t now_ns)
 {
     bool backed = false;
@@ -136,8 +136,8 @@ void master_service_age(struct master_service *s, uint64_t now_ns)
         s->bad_ns = 0;
 }
 
-/* Returns the first complaint that justifies a verdict. Another worker's complaint of slowness alone does not, because
- * that worker has nothing to compare with. */
+/* Returns the first complaint that justifies rating the worker's service as bad. Another worker's complaint of slowness
+ * alone does not, because that worker has no baseline for the speed. */
 static const struct complaint *first_reason(const struct master_service *s)
 {
     for (const struct complaint *c = s->witnesses; c < s->witnesses + SERVICE_WITNESSES; c++)

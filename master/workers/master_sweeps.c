@@ -8,7 +8,8 @@
 #include "base/clock.h"
 
 #define CHECK_FAST_NS (4 * NS_PER_MS) /* if a blocks_check takes longer than this, the rates fall in proportion */
-/* Caps the slowdown, so that one stalled worker cannot stop the checks of all. */
+/* The workers' checks for orphaned blocks are slowed down in proportion to how long the leader takes for one. A
+ * duration counts up to this limit, so that one stalled worker cannot stop the checks of all. */
 #define CHECK_SLOW_NS (256 * NS_PER_MS)
 
 void master_sweeps_note_duration(struct master_sweeps *s, uint64_t check_ns)
@@ -36,8 +37,8 @@ uint32_t master_sweeps_grant(struct master_sweeps *s, struct master_sweeps_place
         p->pages[written] = pages;
         s->free_ns[written] = due_ns + pages * cost_ns;
     }
-    /* Grant a reservation that falls before the next heartbeat now. Otherwise each worker of a small cluster would wait
-     * for one more heartbeat. */
+    /* If the worker's reserved time for checking blocks comes before its next heartbeat, let it check now. Otherwise
+     * each worker of a small cluster would wait for one more heartbeat. */
     if (p->due_ns[written] >= now_ns + heartbeat_ns)
         return 0;
     const uint32_t pages = p->pages[written];

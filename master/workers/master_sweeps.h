@@ -25,7 +25,7 @@ struct master_sweeps {
     uint64_t check_ns;                     /* the recent duration of a blocks_check */
 };
 
-/* The reservations of one worker. */
+/* The times and amounts that one worker has reserved for checking its blocks with the leader. */
 struct master_sweeps_place {
     uint64_t due_ns[MASTER_SWEEP_QUEUES];
     uint32_t pages[MASTER_SWEEP_QUEUES]; /* the pages of blocks reserved in each queue; 0: none */

@@ -102,8 +102,9 @@ static void row_changed(struct master_workers *w, struct worker *k)
     w->to_store = true;
 }
 
-/* Returns whether a store is slow for this worker alone, as far as is known. All readers of a job soon wait at such a
- * worker, so we learn whether the other workers reach the store only when the readers move. */
+/* Returns whether a store is slow for this worker alone, as far as is known. It is enough that no other worker
+ * complains. All readers of a job soon wait at the slow worker, so the others use the store only after the readers are
+ * sent to them. */
 static bool waits_alone(const struct master_workers *w, const struct worker *k, uint64_t now_ns)
 {
     const uint64_t attachment = master_service_slow_store(&k->service, now_ns);
@@ -471,7 +472,8 @@ void master_workers_drop(struct master_workers *w, uint64_t inode, uint64_t size
     push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = size, .epoch = epoch});
 }
 
-/* Encodes the notice so that a worker of an older release takes it for a truncation that removes nothing. */
+/* Notifies all workers that the inode's written blocks are uploaded. The notice is encoded so that a worker of an older
+ * release takes it for a truncation that removes nothing. */
 void master_workers_saved(struct master_workers *w, uint64_t inode, uint64_t base_version)
 {
     push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = INT64_MAX, .saved = base_version});

@@ -66,7 +66,8 @@ int master_workers_known(struct master_workers *w, const struct meta_worker_row 
 int master_workers_register(struct master_workers *w, const struct msg_worker_register *m, uint64_t now_ns,
                             struct msg_worker_register_response *ret);
 
-/* Applies a committed duty: a worker that drains takes no written data, and a removed one is forgotten. */
+/* Applies an administrator's committed order for a worker (its duty): a worker that drains takes no written data, and a
+ * removed one is forgotten. */
 void master_workers_set_duty(struct master_workers *w, uint64_t worker, enum worker_duty duty);
 
 /* --- temporary workers (watch_temporary.c) --- */
@@ -115,8 +116,9 @@ void master_workers_receive_worker_report(struct master_workers *w, uint64_t wor
  * to do. */
 bool master_workers_store_fails(struct master_workers *w, uint32_t attachment, char *out, size_t size);
 
-/* Returns whether the worker has reported, since it registered, that it has checked all its blocks in this incarnation.
- * Nobody waits for a worker that is out or unknown: its blocks have an older epoch when it comes back. Any thread. */
+/* Returns whether the worker has reported, since it registered, that it has checked all its blocks since the masters'
+ * last recovery, which began this incarnation. Nobody waits for a worker that is unknown or out of the placement: its
+ * blocks have an older epoch when it comes back. Any thread. */
 bool master_workers_checked(struct master_workers *w, uint64_t worker, uint32_t incarnation);
 
 /* Fills in the map of workers, without the parts that the requester has already. Errors: -ENOMEM. */

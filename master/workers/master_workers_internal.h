@@ -62,7 +62,8 @@ struct master_workers {
     const struct master_options *o;
     struct master_clock *clock; /* may be NULL */
     struct worker **list;       /* sorted by id */
-    /* The candidates for placement, one for each worker; valid at members_version unless members_old. */
+    /* The candidates for placement, one for each worker; computed at the version members_version, and outdated if
+     * members_old is set. */
     struct place_member *members;
     struct place_member *spares; /* the candidates for further replicas */
     struct place_member *roomy;  /* the candidates without the workers that are nearly full */
