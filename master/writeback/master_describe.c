@@ -41,7 +41,7 @@ struct master_describe {
     char version[UFS_VERSION_SIZE];
     struct buf lines, record;             /* `lines` has the headers that go to or come from the store */
     struct msg_object_list_response page; /* the page's objects point into `record` */
-    struct buf directories;               /* struct meta_page_directory */
+    struct buf directories;               /* an array of struct meta_page_directory */
     struct buf marked;                    /* uint32_t indexes of the directories that wait for a HEAD */
     struct marker_head *heads;
     uint32_t heads_running;

@@ -70,7 +70,7 @@ static void track_attachments(struct master_orphan_keys *s, const struct wire_li
     rec_for_each (writeback_attachment, m, attachments) {
         uint32_t n = place_of(s, m.attachment);
         if (n == array_size(stays) && (n = place_of(s, 0)) == array_size(stays))
-            continue; /* the next call finds a free slot */
+            continue; /* all slots are in use; the next call finds a free one for this attachment */
         s->counts[n].attachment = m.attachment;
         stays[n] = true;
     }

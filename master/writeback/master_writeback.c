@@ -256,7 +256,7 @@ static bool is_held_back(const struct rec_writeback_attachment *attachment)
 struct problems {
     struct buf *list;
     uint32_t count;
-    const struct pass *pass; /* the pass of the next attachment; NULL: the caller gets no paths */
+    const struct pass *pass; /* the scan of the next attachment's upload queue; NULL: the caller gets no paths */
     const struct master_orphan_keys *orphan_keys;
 };
 
