@@ -16,7 +16,8 @@
 #include "wire/objects.h"
 #include "wire/writeback_flags.h"
 
-/* Is the key the commit marker of a table format? Those markers lie in a directory below their scope. */
+/* Is the key the commit marker of a table format? Such a marker lies in a subdirectory of the prefix whose files it
+ * declares complete. */
 static bool is_table_commit(struct text key)
 {
     struct text scope;

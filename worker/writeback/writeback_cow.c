@@ -102,7 +102,8 @@ static void copy_failed(struct writeback_cow *s, int error)
     log_warn(error, "cannot copy blocks of inode %" PRIu64 " for its upload, so changes of that file wait", s->inode);
 }
 
-/* Reports the copied blocks. The range includes the copied neighbours, so that their changes need no request. */
+/* Reports the range of blocks that were copied aside, and that writers may now change. The range includes neighbouring
+ * blocks that need no further copy, so that changing those needs no request. */
 static void report_copied(struct writeback_cow *s)
 {
     const uint64_t count = block_count(s);

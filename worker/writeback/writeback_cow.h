@@ -22,7 +22,9 @@ struct writeback_cow {
     bool (*will_read)(struct writeback_cow *s, uint64_t offset, uint64_t n);
     void (*copied)(struct writeback_cow *s); /* runs when copied_first and copied_end have changed */
 
-    uint64_t copied_first, copied_end; /* a range of blocks that writers may change, since each is COPIED or SKIPPED */
+    /* a range of blocks that writers may change, since each is copied aside (COPIED) or already in the store
+     * (SKIPPED) */
+    uint64_t copied_first, copied_end;
     uint64_t read_bytes;
 
     /* The following fields are private to the implementation. */

@@ -280,11 +280,9 @@ static bool will_read(struct writeback_cow *s, uint64_t offset, uint64_t n)
     return false;
 }
 
-/*
- * Extends a running early upload to the file's new size. Otherwise the new parts would wait for the slowest part of
- * this attempt. The attempt may go further if the file is closed and a part fits into ufs_window, since such a part
- * always gets an ETag that we recognise.
- */
+/* Extends a running upload that began before the file's close to the file's new size. Otherwise the new parts would
+ * wait for the slowest part of this attempt. The attempt may cover more bytes if the file is closed and a part fits
+ * into the upload buffer (ufs_window), since such a part always gets an ETag that we recognise. */
 static void follow_growth(struct task *t)
 {
     if (!t->in_upload || !t->upload.share_bytes || t->what.flags & WRITEBACK_HELD)
@@ -459,7 +457,9 @@ void task_source_start(struct task *t)
     assert(t->part_bytes && !t->cow.live);
     t->source.read = source_read;
     t->unpaced.read = unpaced_read;
-    t->source.is_near = t->unpaced.is_near = !t->what.base.key.n; /* With a base object, a read may cost a GET. */
+    /* Reads of the file count as local only if it has no base object in the store, since a read of that object may cost
+     * a GET. */
+    t->source.is_near = t->unpaced.is_near = !t->what.base.key.n;
     t->cow = (struct writeback_cow){.reader = t->tasks->reader,
                                     .live = t->file,
                                     .inode = t->what.inode,

@@ -49,10 +49,10 @@ struct task {
     bool refreshes_size; /* file_request is fetching the file's size */
     bool read_some, changed;
     struct buf parts;      /* struct ufs_part: the uploaded parts */
-    struct buf known;      /* struct ufs_part: the parts of the previous early attempt */
+    struct buf known;      /* struct ufs_part: the parts that the last attempt uploaded before the file's close */
     size_t parts_reported; /* Reports cycle through `parts` from this index, so that a new leader learns all. */
     uint64_t part_bytes;
-    uint64_t closed_size; /* the file's final size, for an early attempt; 0: the file is open */
+    uint64_t closed_size; /* the file's final size, if the upload began before the close; 0: the file is open */
     struct task_segments {
         uint64_t bytes, offset;            /* the size of each segment, and the file offset of the current one */
         uint64_t sent_bytes, copied_bytes; /* the totals of the segments before the current one */
@@ -61,7 +61,7 @@ struct task {
         void (*deleted)(struct task *t);
     } segments;
     bool may_have_orphan_uploads;  /* the step may have open multipart uploads whose ids were never recorded */
-    bool may_have_temporary_files; /* an earlier attempt may have left one in the store */
+    bool may_have_temporary_files; /* an earlier attempt may have left a temporary file in the store */
     unsigned orphan_uploads;
     uint64_t orphan_uploads_until_ns; /* no upload of this step began later than this wall-clock time */
     char orphan_upload_id[UFS_UPLOAD_ID_MAX];

@@ -58,8 +58,8 @@ static void remember_parts(const struct task *t)
     (void)buf_append(&e->parts, t->parts.p, t->parts.n); /* without memory, the next attempt lists the parts */
 }
 
-/* Takes over the list of parts from the previous early attempt. The list leaves the table, since this attempt may
- * replace parts. */
+/* Takes over the list of parts from the previous attempt of an upload that began before the file's close. The list
+ * leaves the table, since this attempt may replace parts. */
 static void recall_parts(struct task *t)
 {
     struct early_parts *e = early_parts_of(t);
@@ -115,7 +115,7 @@ static void on_write_result(struct task *t, int r, const char *message)
     if ((unsent && (t->changed || t->what.flags & WRITEBACK_OVERWRITE)) ||
         (refused && t->what.flags & WRITEBACK_CHECK) || r == -CV_ARCHIVED || r == -CV_NO_CONDITIONS)
         return give_up(t, r, message);
-    /* Another program has won: ufs_write() has checked that the object lacks our tag. */
+    /* Another program has written the key first: ufs_write() has checked that the object lacks our tag. */
     if (!t->read_failed && r == -CV_STALE_IDENTITY && has_condition(t))
         return give_up(t, -CV_CONFLICT, "");
     if (!t->read_failed && (r == -CV_STALE_IDENTITY || r == -CV_SOURCE_CHANGED))
@@ -137,7 +137,8 @@ static void uploaded(struct ufs_upload *up)
     struct task *t = container_of(up, struct task, upload);
     assert(t->in_upload && !t->ending);
     t->in_upload = t->in_op = false;
-    if (t->segments.bytes && up->result < 0) { /* some segments may be in the store, so the step stays */
+    /* Some segments may be in the store already, so the step must stay open for a retry. */
+    if (t->segments.bytes && up->result < 0) {
         task_note(t, up->result, up->message);
         return task_end(t, t->read_failed ? WRITEBACK_FAILED : WRITEBACK_IN_DOUBT);
     }
@@ -146,7 +147,7 @@ static void uploaded(struct ufs_upload *up)
     if (up->result == 0)
         remember_parts(t);
     if (up->result < 0 || up->size % t->part_bytes)
-        up->parts = 0; /* report no parts, so that the remaining ones wait for the close */
+        up->parts = 0; /* report no parts, so that the rest is uploaded only after the file's close */
     task_end(t, WRITEBACK_FAILED);
 }
 
@@ -587,11 +588,9 @@ static void take_upload_id(struct task *t, struct text id)
     recall_parts(t);
 }
 
-/*
- * Applies the headers and the part size of a gateway's PUT. With the client's own part size, the store computes the
- * ETag that the client was given. But a PUT that a full cache has already uploaded is copied in parts, even if it came
- * as one.
- */
+/* Applies the headers and the part size of a gateway's PUT. With the client's own part size, the store computes the
+ * ETag that the client was given. But if the file was already uploaded to free a full cache, it is copied in parts,
+ * even if the client sent it in one request. */
 static int take_record(struct task *t)
 {
     const struct rec_writeback_task *w = &t->what;
@@ -651,7 +650,7 @@ static bool changes_segments(const struct task *t)
 }
 
 /* Begins a step on a key whose object is stored in segments. If an abandoned upload has added segments to earlier ones,
- * they stay until the earlier ones are deleted. */
+ * the added ones stay until the earlier ones are deleted. */
 static void begin_segments(struct task *t, struct ufs *u)
 {
     const struct rec_writeback_task *w = &t->what;

@@ -14,7 +14,7 @@ struct writeback_tasks {
     const struct worker_writeback_options *o;
     struct writeback_reader *reader;
     struct writeback_pace *pace;
-    struct ufs_sent sent; /* the parts of early uploads */
+    struct ufs_sent sent; /* the parts of uploads that began before their file's close */
     struct early_parts {
         uint64_t name;    /* a hash of the step and the upload id */
         struct buf parts; /* struct ufs_part */
