@@ -109,7 +109,8 @@ struct volume {
     /* The following fields belong to volume_trim.c. */
     pthread_mutex_t trim_lock; /* guards the next two fields */
     struct volume_walk trim;
-    /* The attachment that the last trim left above its share; trim.not_before_ns applies to it. */
+    /* The attachment that still exceeded its share of the cache after the last attempt to evict its data (a trim). Its
+     * next trim waits until trim.not_before_ns. */
     uint32_t trim_in_vain;
 
     /* Owned by the service thread. */
@@ -163,8 +164,8 @@ struct worker_volumes {
     _Atomic uint64_t promoted, demoted, trimmed, expired;
 
     struct route_shard shards[VOLUME_ROUTE_SHARDS];
-    /* Counts the blocks that moves have copied, by inode modulo the size. If a count changes during a call that changes
-     * all volumes, the call is repeated. */
+    /* Counts the blocks that moves have copied, by inode modulo the array's size. If a count changes during a call that
+     * changes an inode on all volumes, the call is repeated, since it may have missed the moving block. */
     _Atomic uint32_t copies[VOLUME_COPY_COUNTS];
 
     /* The following fields belong to volume_queue.c and volume_work.c. */
@@ -177,7 +178,8 @@ struct worker_volumes {
     pthread_cond_t wake;
     struct volume *home;
     struct buf losses; /* struct volume_loss, by inode */
-    /* The last volume failure whose lost blocks are not all in `losses`; it applies to every inode. */
+    /* The last volume failure whose lost blocks are not all in `losses`; it counts as a possible loss for every
+     * inode. */
     uint32_t lost_all;
     struct buf policies; /* struct volume_policy, by attachment */
     double fraction;     /* this worker's share of the cluster's cached blocks; 0: not known */
@@ -252,7 +254,8 @@ bool volume_is_responsive(struct volume *vol);
 
 /* ---- volume_balance.c; the service thread or one of its helpers, vol held, BLOCKING ---- */
 
-/* One step of moving hot data up, cold data down, and written data out of memory. Returns whether there is more to do. */
+/* One step of moving frequently read data to faster volumes, rarely read data to slower ones, and written data out of
+ * memory. Returns whether there is more to do. */
 bool volume_balance(struct volume *vol);
 
 /* One step of emptying a leaving volume. */
@@ -287,7 +290,7 @@ bool volume_move_tidy(struct volume *vol);
 
 /* ---- volume_trim.c; vol held, BLOCKING ---- */
 
-/* One step of enforcing shares and TTLs. */
+/* One step of dropping cached data that exceeds its attachment's share of the cache, or its TTL. */
 void volume_trim(struct volume *vol);
 
 /* ---- volume_each.c ---- */

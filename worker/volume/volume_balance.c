@@ -241,7 +241,7 @@ static void consider_rescue(struct batch *batch, const struct seen *seen)
 }
 
 /* Move misplaced written data from memory to a disk. Written data is misplaced if the worker had no disk, or if its
- * scratch space no longer names MEM. Returns whether any has moved. */
+ * scratch attachment no longer asks for the tier MEM. Returns whether any has moved. */
 static bool rescue(struct volume *vol)
 {
     struct batch batch = {.from = vol};

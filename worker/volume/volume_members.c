@@ -466,7 +466,8 @@ static uint32_t count_volumes(const struct worker_volumes *v)
     return count;
 }
 
-/* Returns whether the volume's directory has left, and was named again before it was erased. */
+/* Returns whether the volume's directory was removed from worker.dirs, and added again while it is still being
+ * erased. */
 static bool waits_for_erasing(struct volume *vol)
 {
     volume_for_each (old, vol->all)
@@ -612,9 +613,9 @@ static bool await_users(const struct volume *vol)
     return ms < USERS_WAIT_MS;
 }
 
-/* Take an empty volume out of service. A writer may have chosen the volume before the last two walks, and write only
- * now. Reads, writes and fsyncs skip an unused volume, so it stays in service until it is empty and no writer can come.
- * Returns whether it is unused, and nobody holds it. */
+/* Take an empty volume out of service. A writer may have chosen the volume before the last two scans found it empty,
+ * and write only now. Reads, writes and fsyncs skip an unused volume, so it stays in service until it is empty and no
+ * writer can come. Returns whether it is unused, and nobody holds it. */
 static bool leave_service(struct volume *vol)
 {
     vol->closing = true;
