@@ -46,7 +46,7 @@ struct crowding {
     uint32_t displaced; /* how many valid entries were displaced since the entry `id` was */
 };
 
-/* The leader's response about a key or a user as a whole. */
+/* The leader's response about the rights of a key or a user that do not depend on a file: its role and its subtree. */
 struct role {
     uint64_t until_ns, subtree;
     uint8_t role;

@@ -102,7 +102,8 @@ int worker_block_resolve(struct worker_request *q, uint32_t needed)
 uint64_t worker_block_readable(const struct worker_request *q, const struct block_presence *p)
 {
     uint64_t readable = p->readable & (p->checked | p->open | ~p->checksummed);
-    /* Withhold the short last chunk: in the file, its missing end would look like a hole. */
+    /* If the stored block is shorter than its content, the client may not read the last chunk by descriptor: in the
+     * file, the missing end would look like a hole. */
     bool lacks_end = q->block.epoch && p->length < q->content;
     return lacks_end ? readable & bits_run(0, p->length / BLOCK_CHUNK_BYTES) : readable;
 }
@@ -143,7 +144,8 @@ int worker_block_contact_to_write(struct block_store *s, const struct rec_block 
     int r = note_upload(s, b);
     if (r == 0 && worker_was_written(b))
         r = check_written(s, b);
-    /* A lost block may be rewritten from its start, unless the writer must go on with other replicas. */
+    /* A writer may rewrite a lost block from its start. But if the replicas may differ (`unsettled`), it must continue
+     * with the other replicas. */
     if (r == -ENODATA)
         r = first_bytes && !b->unsettled ? begin_empty(s, b) : -CV_DATA_DAMAGED;
     if (r < 0)

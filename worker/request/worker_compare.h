@@ -22,8 +22,8 @@ enum worker_verdict {
     HELD_LESS,    /* the worker lacks written bytes that the request needs */
 };
 
-/* Returns whether the replicas must have written data: each has acknowledged the bytes after the base, and the writes
- * under min_epoch. */
+/* Returns whether each replica must have written data of the block. That is so if the block is longer than its content
+ * in the store (the base), or is not empty and has acknowledged writes under min_epoch. */
 static inline bool worker_was_written(const struct rec_block *b)
 {
     return b->valid_length > b->base_length || (b->min_epoch && b->valid_length);

@@ -93,7 +93,8 @@ static int disk_work(struct worker_request *q)
         note(q, DAMAGE_DATA_MISSING, all);
         return 0;
     }
-    /* The block has just changed, or a restored master has not decided on it yet. */
+    /* The block is newer than the layout: it was just written, or a master that was restored from a backup has not yet
+     * decided whether to keep it. */
     if (p->dirty && p->version > b->version)
         return -CV_STALE_EPOCH;
     if (b->epoch && !(q->flags & INSPECT_CHECKSUMS) && block_inspect_file(s, b->inode, b->index) == -CV_DATA_DAMAGED)

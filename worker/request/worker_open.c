@@ -147,7 +147,8 @@ static int open_work(struct worker_request *q)
 {
     q->export.fd = close_fd(q->export.fd);
     int r = may_give(q) ? worker_block_resolve(q, 0) : -EOPNOTSUPP;
-    /* Granted but never written: the first write may put the block into another file. */
+    /* Give no descriptor for a block that was granted to a writer but never written: the first write may put the block
+     * into another file. */
     if (r == 0 && q->requested.epoch && !q->block.epoch)
         r = -EOPNOTSUPP;
     if (r == 0)

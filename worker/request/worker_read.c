@@ -249,7 +249,8 @@ static void send_units(struct worker_request *q)
 
 /* ---- fetching without caching ---- */
 
-/* On a disk thread: q->buffer has the fetched base. Overlay it with the written data that is here. */
+/* On a disk thread: q->buffer has the bytes that were fetched from the under file system. Overlay them with the written
+ * data that is here. */
 static int overlay_work(struct worker_request *q)
 {
     struct block_key key = worker_block_key(&q->block);

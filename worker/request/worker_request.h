@@ -192,8 +192,9 @@ struct block_key worker_block_key(const struct rec_block *b);
 struct block_grant worker_block_grant(const struct rec_block *b);
 
 /* For a reader of the first `needed` bytes: set q->block to the version that has the content of q->requested. That may
- * be an older one, or the base, if nothing was written since. It changes no block. On a disk thread. Errors:
- * -CV_DATA_DAMAGED the content should be here and is not; -CV_STALE_EPOCH the reader's layout is old. */
+ * be an older one, or the one in the under file system (the base), if nothing was written since. It changes no block.
+ * On a disk thread. Errors: -CV_DATA_DAMAGED the content should be here and is not; -CV_STALE_EPOCH the reader's layout
+ * is old. */
 int worker_block_resolve(struct worker_request *q, uint32_t needed);
 /* True if q requests a small clean file, and memory shows that it is not here. Then q->missing is set. Fast. */
 bool worker_request_misses(struct worker_request *q);
