@@ -77,7 +77,8 @@ static void request_sums(struct copy *c, struct part *p)
         p->sums[k] = get_le64(a.sums.p + 8ul * k);
 }
 
-/* Compute the lineage (block_lineage.h) that all sources have in common. A source of an earlier release has none. */
+/* Compute the earlier versions with the same content (the lineage, block_lineage.h) that all sources have in common. A
+ * source of an earlier release has none. */
 static void share_lineage(struct copy *c)
 {
     for (const struct part *p = c->parts; p < c->parts + c->sources; p++) {
@@ -107,8 +108,8 @@ static struct part *source_of(struct copy *c, uint32_t chunk)
     return NULL;
 }
 
-/* Returns whether the replica's chunk differs from the source's. On the target, a chunk that is left to the bucket
- * (SUM_BASE) always counts as different: a stale replica may have missed a truncation of it. */
+/* Returns whether the replica's chunk differs from the source's. On the target, a chunk whose content is only in the
+ * bucket (SUM_BASE) always counts as different: a stale replica may have missed a truncation of it. */
 static bool differs(const struct copy *c, const struct part *p, const struct part *source, uint32_t chunk)
 {
     return p != source && (p->sums[chunk] != source->sums[chunk] || (p == c->target && p->sums[chunk] == SUM_BASE));
@@ -177,7 +178,8 @@ static int mend_chunk(struct copy *c, uint32_t chunk)
         if (!is_read && read_piece(c, at, min(CHUNK_BYTES, c->plan->block.valid_length - at)) < 0)
             return -EIO;
         is_read = true;
-        /* Send the lineage (block_lineage.h) first: the replica may get newer bytes than it had. */
+        /* First send the list of earlier versions with the same content (block_lineage.h): the replica may get newer
+         * bytes than it had. */
         if (p != c->target && send_lineage(c, p) < 0)
             continue;
         if (write_piece(c, p, at) == 0)

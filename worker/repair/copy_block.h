@@ -33,10 +33,10 @@ struct copy_outcome {
     bool lost;       /* no replica has all of the block */
 };
 
-/* Compare and write the replicas (steps 1 and 2 above). The arguments are borrowed until copy_block_sync(). NULL: it
- * has failed, as *ret says. */
+/* Compare the block's replicas by their checksums, overwrite the chunks that differ or are damaged, and copy the block
+ * to the target. The arguments are borrowed until copy_block_sync(). NULL: it has failed, as *ret says. */
 struct copy *copy_block_write(const struct copy_peers *peers, const struct rec_copy_plan *plan,
                               struct copy_outcome *ret);
-/* Sync the replicas (step 3 above). This is separate so that many blocks share their syncs. It completes the outcome,
- * and frees c. NULL is fine. */
+/* Sync the replicas that copy_block_write() has written. This is separate so that many blocks share their syncs. It
+ * completes the outcome, and frees c. NULL is fine. */
 void copy_block_sync(struct copy *c);

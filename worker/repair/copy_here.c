@@ -42,7 +42,8 @@ bool copy_here(struct worker_core *c, uint16_t type, const void *message, const 
     if (type == MSG_block_sync) {
         const struct msg_block_sync *m = message;
         return m->boot &&
-               /* After a change of the boot id, the request would fail too. */
+               /* If the boot id has changed, writes may be lost. Sending block_sync as a request would then fail
+                * too. */
                worker_volumes_confirm(c->volumes, m->inode, m->boot) == 0;
     }
     const struct msg_block_sums *m = type == MSG_block_sums ? message : NULL;

@@ -70,7 +70,7 @@ static int sum_chunks(struct worker_request *q)
 }
 
 /* Compute q->lineage: the block's earlier versions with the same content, plus its present one. Call it before the
- * block takes the new version. A target is skipped, and gets its lineage when it is complete. */
+ * block takes the new version. The target of a repair is skipped: it gets its lineage when its copy is complete. */
 static int extend_lineage(struct worker_request *q)
 {
     const struct block_key key = worker_block_key(&q->block);

@@ -12,5 +12,6 @@ struct worker_request;
 void worker_sums_begin(struct worker_request *q);
 void worker_lineage_begin(struct worker_request *q);
 
-/* Returns whether block_sums would report that this target has no such replica. BLOCKING. */
+/* Returns whether this worker, as the target of a repair, has no replica of the block that block_sums would report.
+ * BLOCKING. */
 bool copy_target_is_empty(struct worker_volumes *v, const struct rec_block *b);

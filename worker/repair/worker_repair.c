@@ -23,7 +23,7 @@
 #define WRITE_LEASE_WAIT_NS  (3 * NS_PER_S) /* how long to wait for the writers of an open file to yield */
 #define WRITE_LEASE_RETRY_NS (20 * NS_PER_MS)
 #define LINGER_NS            (5 * NS_PER_S) /* the session stays open so long without work */
-/* Pause between retries, since the leader may be searching for more work. */
+/* The pause before the leader is asked again after it had no repairs, since it may still be searching for more. */
 #define FOLLOW_NS (50 * NS_PER_MS)
 #define FOLLOWS   4
 
