@@ -58,8 +58,8 @@ static int64_t used_ns_of(const struct curvine_attr *a)
     return atime_ns > (int64_t)clock_wall_ns() + FUTURE_NS ? ctime_ns : max(atime_ns, ctime_ns);
 }
 
-/* Of files that were used at about the same time, the younger goes first: the later chunks of an LLM prompt need the
- * earlier ones. */
+/* Orders files for eviction, the least recently used first. Of files that were used at about the same time, the younger
+ * goes first: in the cache of an LLM prompt, later chunks are useless without the earlier ones. */
 static int by_use(const void *first, const void *second, void *group_ns)
 {
     const struct victim *a = first, *b = second;

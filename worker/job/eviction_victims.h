@@ -36,7 +36,7 @@ int victims_find(struct victims *v, struct curvine *cv, uint64_t root, const str
 int victims_add_path(struct victims *v, struct curvine *cv, const char *path, uint64_t inode);
 
 /* Delete the next few victims, of about `bytes` together, unless they are open. With only_old, keep those that were
- * used after the walk, and stop at a file of the last second. */
+ * used after victims_find() listed them, and stop at a file from the last second. */
 struct evicted {
     uint64_t files, bytes;
     uint32_t kept;

@@ -41,7 +41,7 @@ struct copy_job {
         uint64_t slots, bytes;
     } use;
     struct thread_pool pool; /* has a thread for each task slot */
-    /* The following fields are set before `opened`. */
+    /* The thread that opens the job sets the following fields before it sets `opened`. */
     int error;
     char why[JOB_WHY_SIZE];
     struct curvine *cv;
@@ -220,7 +220,8 @@ static int slot_new(struct copy_job *j, const struct msg_copy_task *m, struct sl
     return 0;
 }
 
-/* Find or create the slot of a task. Each name has at most one task. A task for other content has to end first. */
+/* Find or create the slot of a task. Each file name has at most one task. If the name's task is for other content, this
+ * cancels it, and returns -CV_BUSY until it has ended. */
 static int slot_get(struct copy_job *j, const struct msg_copy_task *m, struct slot **ret)
 {
     list_for_each (e, &j->slots) {

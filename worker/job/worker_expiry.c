@@ -49,7 +49,8 @@ struct worker_expiry {
     struct worker_eviction *eviction;
     struct worker_forgetting *forgetting;
     _Atomic uint64_t files;
-    /* Counts changes of the targets; a change ends a walk, since the TTL may be longer now. */
+    /* Counts changes of the list of attachments with a TTL. A change ends the running search for expired files, since
+     * the TTL may be longer now. */
     _Atomic uint32_t changes;
     struct thread thread; /* starts with the first target, under the lock */
     pthread_mutex_t lock; /* guards all below */
@@ -95,8 +96,8 @@ static bool is_root(struct worker_expiry *e, uint64_t inode)
 }
 
 /* Returns whether the entry has expired. ctime counts too: a file that was unpacked or moved here keeps an old mtime.
- * After an unconfirmed jump of the cluster's clock, a file is old only if it was old without the jump, until the TTL
- * has elapsed. A file from the future is old one TTL after a walk has found it. */
+ * After an unconfirmed jump of the cluster's clock, ages are computed without the jump for one TTL. A file that is
+ * dated in the future expires one TTL after a scan has found it. */
 static bool is_old(const struct walk *w, const struct curvine_attr *a)
 {
     const struct worker_core *c = w->e->core;

@@ -165,8 +165,8 @@ static int mark_cached_at(struct round *n, uint64_t worker)
     return 0;
 }
 
-/* Mark the offered files that some worker has blocks of. A worker that is down may come back with its blocks. Errors:
- * -CV_NO_WORKER one is down, and not yet out. */
+/* Of the files that the leader could forget, mark those that some worker has blocks of. Errors: -CV_NO_WORKER a worker
+ * is down but still in the placement, so it may come back with its blocks. */
 static int mark_cached(struct round *n)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};

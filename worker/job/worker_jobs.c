@@ -147,8 +147,8 @@ static bool driven_start(struct worker_jobs *j, const struct rec_job *job)
     return true;
 }
 
-/* Free a place for a job of `owner`: the owner with the most places hands over its newest job. That happens only if it
- * has at least two places more than `owner`. */
+/* Make this worker free to drive a job of `owner`: the owner with the most jobs driven here hands over its newest job.
+ * That happens only if it has at least two more than `owner`. */
 static void make_place(struct worker_jobs *j, uint64_t owner)
 {
     struct driven *chosen = NULL;
@@ -196,7 +196,7 @@ static uint64_t waited_ms(const struct worker_jobs *j, const struct rec_job *job
     return clock_ms() - since_ms;
 }
 
-/* Returns the oldest waiting job of the owner with the fewest places. Its id is 0 if none waits. */
+/* Returns the oldest waiting job of the owner with the fewest jobs driven here. Its id is 0 if none waits. */
 static struct rec_job next_to_drive(struct worker_jobs *j, const struct wire_list *jobs)
 {
     struct rec_job next = {0};
