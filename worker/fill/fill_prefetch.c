@@ -40,7 +40,8 @@
 #define DENSE_READS     3u
 #define DENSE_PART      16u
 #define RESERVE_PERCENT 6u /* eviction keeps this percentage of the cache empty */
-/* Unread prefetched files may always take this fraction of the cache, far less than its cold part. */
+/* Prefetched files that nobody has read may always take 1/UNREAD_PART of the cache, far less than the share of rarely
+ * read data. */
 #define UNREAD_PART 64u
 /* A client may always prefetch the rest of a file that takes at most this fraction of the cache. */
 #define FILE_PART 16u
@@ -614,8 +615,8 @@ void fill_prefetch_missed(struct fill_prefetch *p, const struct rec_block *b, co
     count_if_read(p, r, b);
 }
 
-/* Count the read of a prefetched file. It refunds the file's cost to the budget, earns the same amount again, and
- * widens the window. For a large file, both amounts are only pending. */
+/* Count the read of a prefetched file. It adds twice the file's cost to the prefetch budget, and widens the read-ahead
+ * window. For a large file, that amount goes to `pending` instead, and cannot be spent yet. */
 static void note_hit(struct fill_prefetch *p, const struct hit *h)
 {
     struct account *a = account_of(p, h->attachment);

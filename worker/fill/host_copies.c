@@ -11,7 +11,8 @@
 #define IN_USE_MAX 64 /* host_copies_admit() gives up after finding this many copies in use */
 /* host_copies_trim() gives up after finding this many copies in use; the next fetch tries again. */
 #define TRIM_IN_USE_MAX 2
-/* Copies beyond their share may fill the cache to this percentage, which is below the start of eviction. */
+/* Copies of other hosts' blocks may exceed their share of the cache until it is this many per cent full, which is below
+ * the start of eviction. */
 #define FULL_PERCENT 90
 
 struct copy {
@@ -157,7 +158,7 @@ static int charge(struct host_copies *c, const struct rec_block *b, uint64_t chu
         if (!oldest || oldest == copy)
             return -CV_NO_SPACE;
         *ret_oldest = oldest->block.key;
-        /* This lookup makes the entry the newest, so other threads drop the next one. */
+        /* This lookup makes the entry the most recently used, so that other threads choose the next copy to drop. */
         (void)recent_blocks_find(&c->copies, ret_oldest);
         return -EAGAIN;
     }
@@ -201,7 +202,8 @@ void host_copies_trim(struct host_copies *c)
         const struct copy *oldest = most && c->bytes > most ? recent_blocks_oldest(&c->copies) : NULL;
         const struct block_key key = oldest ? oldest->block.key : (struct block_key){0};
         if (oldest)
-            /* This lookup makes the entry the newest, so other threads drop the next one. */
+            /* This lookup makes the entry the most recently used, so that other threads choose the next copy to
+             * drop. */
             (void)recent_blocks_find(&c->copies, &key);
         pthread_mutex_unlock(&c->lock);
         if (!oldest)

@@ -17,8 +17,9 @@ struct host_copies *host_copies_free(struct host_copies *c);
 
 /* Count bytes that a client has read from other hosts without sending block_keep. */
 void host_copies_skip(struct host_copies *c, uint64_t bytes);
-/* Decides a client's block_keep: this worker keeps a host copy of the block now, only if its owner is crowded, or not
- * at all. here: the first bytes that the reader needs are already cached. */
+/* Decides whether this worker keeps a copy of another host's block for a local client (MSG block_keep): now, only if
+ * many hosts read the block from its owner, or not at all. here: the first bytes that the reader needs are already
+ * cached. */
 enum block_keep host_copies_judge(struct host_copies *c, const struct msg_block_keep *m, bool here);
 
 /* Count these chunks as a host copy before they are fetched. Drops the least recently used copies if they need the

@@ -82,7 +82,8 @@ static void pack_all(struct loop_timer *timer)
 }
 
 /* Give the reader a copy of the small file from memory, before it is stored. Returns whether that was done. The fetch
- * keeps its slot in the queue and its struct flight until then, so this needs spare ones for the reader's next file. */
+ * keeps its slot in the queue and its struct flight until the file is stored. So the copy is given only if a slot and a
+ * struct flight are left for the reader's next file. */
 static bool give_copy(struct fetch_run *r, struct fill_wait *w)
 {
     if (!w->takes_copy || w->block.base_length != r->bytes || r->all->flight_count >= bound(worker_flights) / 2 ||

@@ -360,8 +360,8 @@ static void want(struct loop_job *job)
         fill_wait_end(w, -CV_STOPPING);
         return;
     }
-    /* Only report progress. Check the clean version too, since a reader may have begun the fetch before the block was
-     * written. */
+    /* This request only asks whether a fetch of the block makes progress. Check the block's clean version too, since a
+     * reader may have begun the fetch before the block was written. */
     if (w->since_ns) {
         const bool advances = progress_of(f, w->block, w->block.version) > w->since_ns ||
                               progress_of(f, w->block, w->block.base_version) > w->since_ns;
