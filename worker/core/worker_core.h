@@ -51,7 +51,8 @@ struct worker_core {
     /* The masters have too many imported names, so this worker may ask them to forget some. */
     _Atomic bool forgets;
     _Atomic bool drops_missed; /* the master or a volume has missed removals since the last heartbeat */
-    /* The incarnation in which all stored blocks were checked with the master; background loop only. */
+    /* The masters' incarnation, which rises with each recovery, in which all stored blocks were last checked with the
+     * leader; background loop only. */
     uint32_t checked;
 };
 

@@ -33,7 +33,8 @@ int worker_exports_review(struct worker_exports *x, const char *dir);
  * file that is not in its memory. BLOCKING. */
 int worker_exports_sweep(struct worker_exports *x);
 
-/* Returns a number in order of arrival, for a message of a client that does not number its calls. */
+/* Returns the next number in order of arrival. It orders the block_open and block_release messages of a client that
+ * does not number them itself. */
 uint64_t worker_exports_number(struct worker_exports *x);
 
 /* One export in progress. Call worker_exports_begin() before block_export(), and worker_exports_end() after it. No file

@@ -18,5 +18,5 @@ struct worker_fences *worker_fences_free(struct worker_fences *t);
 int worker_fences_add(struct worker_fences *t, uint64_t inode, uint64_t from, uint64_t to); /* Errors: -ENOMEM */
 bool worker_fences_has(struct worker_fences *t, uint64_t inode, uint64_t epoch);
 
-/* The clock by which writes expire. */
+/* Returns the worker's clock for the expiry times of writes. A write that arrives after its expiry time is refused. */
 uint64_t worker_fences_clock(const struct worker_fences *t);

@@ -68,8 +68,8 @@ struct worker_master {
     struct io_op drop_op;
     struct drops *drops;
     uint64_t dropped;
-    /* `lot` rises at each registration, and drop_lot is its value for the running batch. So a batch from an earlier
-     * leader does not count. */
+    /* `lot` counts the registrations with a leader, and drop_lot is its value when the running batch of removals began.
+     * If they differ, the batch came from an earlier leader and does not count. */
     uint32_t drop_lot, lot;
 
     void (*stopped)(void *arg);
