@@ -22,10 +22,11 @@ enum worker_host worker_host_compare(const struct worker_options *o, const char 
 
 bool worker_is_clone(const char *home);
 
-/* Empty all directories of a clone that is stopped, and make them a new worker of the same cluster.
- * Errors: -EPERM it is no clone; -CV_CONFLICT it has served on this host, and force is not set; -CV_LOCKED it runs; errno. */
+/* Empty all directories of a stopped clone (a copy of another worker's disks), and make them a new worker of the same
+ * cluster. Errors: -EPERM it is no clone; -CV_CONFLICT it has served on this host, and force is not set; -CV_LOCKED it
+ * runs; errno. */
 int worker_clone_rejoin(const struct worker_options *o, bool force, uint64_t *ret_worker);
 
-/* Declare that these disks are the original worker: delete both files. Errors: -CV_NOT_FORMATTED; -CV_LOCKED the worker
- * runs; errno. */
+/* Declare that these disks are the original worker: delete the files WORKER_HOST_FILE and WORKER_CLONE_FILE. Errors:
+ * -CV_NOT_FORMATTED; -CV_LOCKED the worker runs; errno. */
 int worker_clone_adopt(const struct worker_options *o, uint64_t *ret_worker);
