@@ -117,9 +117,9 @@ int block_store_open(const struct block_store_options *o, struct block_store **r
 struct block_store *block_store_free(struct block_store *s);
 DEFINE_CLEANUP(struct block_store *, block_store_free)
 
-/* Housekeeping: sync checksummed data and advance the sync mark, evict down to the watermark, give written blocks their
- * CRCs when writing has paused (so that damage to the only copy is found). Call about once a second from one thread.
- * BLOCKING. */
+/* Housekeeping: sync checksummed data and record how far it is synced, evict down to the watermark, give written blocks
+ * their CRCs when writing has paused (so that damage to the only copy is found). Call about once a second from one
+ * thread. BLOCKING. */
 int block_store_maintain(struct block_store *s);
 
 /* One thread calls this in a loop. It waits for a file with long sequential writes, and writes the file's next part
@@ -243,9 +243,9 @@ int block_store_truncate(struct block_store *s, uint64_t inode, uint64_t size, u
  * -CV_BUSY as block_store_truncate(). */
 int block_store_forget(struct block_store *s, const struct block_key *key, uint64_t epoch);
 
-/* Mark a block as lost, because a recovery has discarded its write grant with a part of the log. The block gives
- * -CV_DATA_DAMAGED from now on, to readers and writers, until the inode or the block is forgotten (it is not evicted
- * either). A clean one is forgotten at once. BLOCKING. Errors: as block_store_forget(). */
+/* Mark a block as lost, because a recovery of the masters has discarded the part of their log that granted its writing.
+ * The block gives -CV_DATA_DAMAGED from now on, to readers and writers, until the inode or the block is forgotten (it
+ * is not evicted either). A clean one is forgotten at once. BLOCKING. Errors: as block_store_forget(). */
 int block_store_give_up(struct block_store *s, const struct block_key *key, uint64_t epoch);
 
 /* Drop one block if it is clean and not pinned. If clients have descriptors of its file, the whole file is dropped.
@@ -410,7 +410,8 @@ DEFINE_CLEANUP(struct block_generations *, block_generations_free)
 /* Makes clients request the state of every block again. */
 void block_generations_change_all(struct block_generations *g);
 
-/* Returns a descriptor of the table of generations. The store owns the descriptor. */
+/* Returns a descriptor of the shared-memory table of change counters (generations), by which local clients notice that
+ * a block has changed. The store owns the descriptor. */
 int block_store_generations(const struct block_store *s);
 
 /* Returns whether the store lies on tmpfs, where no read waits for a disk. */
@@ -446,7 +447,8 @@ void block_export_recalled(struct block_store *s);
  * it outlive the descriptors. After the release, deleting the file frees its space at once. BLOCKING. Errors: -ENODATA
  * the file was unlinked, or is not exported. */
 int block_export_until_boot(struct block_store *s, uint64_t file_id);
-/* Limit of the space of open files that are exported until the next boot. */
+/* Returns the most space that open files may take if they stay exported until the next boot
+ * (block_export_until_boot()). */
 uint64_t block_export_whole_max(struct block_store *s);
 
 /* End a file's export. Call it when all its descriptors that were given out are closed (sessions closed them or ended),

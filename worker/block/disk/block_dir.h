@@ -30,7 +30,8 @@ int block_dir_identity(const char *path, struct block_identity *ret);
 int block_dir_open(const char *path, const uint8_t cluster[16], uint64_t worker_id, struct block_dir *ret);
 void block_dir_close(struct block_dir *d);
 
-/* Make the empty folders for backing files and segments. Formatting and healing call this. */
+/* Make the empty folders for backing files and segments. Formatting calls this, and so does the rebuilding of a damaged
+ * index. */
 int block_dir_make_folders(struct block_dir *d);
 
 /* These build names such as "files/2a/000000000000002a", "segments/000000000000002b" and

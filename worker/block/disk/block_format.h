@@ -107,8 +107,8 @@ static_assert(sizeof(struct block_entry_head) == BLOCK_SEGMENT_ALIGN, "disk form
 
 /* ---- rows ---- */
 
-/* First byte of a key, and what follows it.
- * A start reads only the few rows of kinds A, d, n, u, a, c, e, E, g, p, w and x. */
+/* The kinds of index rows: the first byte of a row's key. Each comment says what follows in the key. At start, a worker
+ * reads only the few rows of kinds A, d, n, u, a, c, e, E, g, p, w and x. */
 enum block_row_kind {
     BLOCK_ROW_STORE = 'A',    /*                                        struct block_row_store */
     BLOCK_ROW_DIR = 'd',      /* directory id be32                      struct block_row_dir */
@@ -185,7 +185,8 @@ struct block_row_creating {
 static_assert(sizeof(struct block_row_creating) == 18, "disk format");
 
 #define BLOCK_EXPORT_ENDS UINT64_C(1) /* in `exported`: the export ends at the last release, not with the boot */
-/* Flipped in an export that lasts until the reboot, once clients have closed all descriptors. */
+/* In `exported`: this bit is flipped once clients have closed all descriptors of a file that stays exported until the
+ * reboot. */
 #define BLOCK_EXPORT_IDLE UINT64_C(2)
 
 /* The backing file of an inode in one directory. */
@@ -255,7 +256,7 @@ struct block_row_block {
     uint32_t base_length;  /* absent chunks below this length are in the under file system; those above are zeros */
     uint64_t file_id;      /* backing file, segment or bundle; 0: no data here */
     union {
-        /* If dirty and not packed: how far the file on disk reaches into the block. Before 0.5: 0. */
+        /* If dirty and not packed: how many bytes of the block lie below the end of its data file. Before 0.5: 0. */
         uint32_t in_file;
         /* If packed: the offset of the struct block_entry_head in a segment, or of the data in a bundle. */
         uint32_t entry_offset;
@@ -317,7 +318,8 @@ struct block_row_torn {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_torn) == 37, "disk format");
 
-/* The role of this volume's copy of a written block that moves between two volumes. From feature level 7 on. */
+/* While a written block moves between two volumes, this row says whether this volume's copy is arriving or has left
+ * (its role). From feature level 7 on. */
 struct block_row_role {
     uint8_t version;
     uint8_t role;     /* enum block_role */
@@ -345,7 +347,8 @@ struct block_row_garbage {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_garbage) == 17, "disk format");
 
-/* A row whose existence is its only content. ACTIVE: the next start closes this segment at its length. */
+/* A row without content: only its existence matters. One of the kind ACTIVE marks a segment that is being appended to,
+ * which the next start closes at its current length. */
 struct block_row_mark {
     uint8_t version;
     uint32_t crc;

@@ -6,7 +6,7 @@
 #include "base/cleanup.h"
 #include "worker/block/block_store.h"
 
-/* A working copy, with a slot for the extra stretch that one change can make. */
+/* A working copy of a set of byte ranges (stretches), with a slot for the extra range that one change can make. */
 struct work {
     struct block_stretch at[BLOCK_STRETCHES + 1];
     int n;

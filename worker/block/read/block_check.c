@@ -139,8 +139,8 @@ int block_check_settle(struct block_store *s, struct block *b)
     return written ? -CV_DATA_DAMAGED : clean ? -ENODATA : 0;
 }
 
-/* Raise the size that the file must have, for chunks that are about to lose their CRCs. Their verification finds an
- * earlier truncation by another program. Only the file's size can reveal a later one. Lock held. */
+/* Raise the size below which the file counts as truncated by another program, for chunks that are about to lose their
+ * CRCs. Their verification finds an earlier truncation. Only the file's size can reveal a later one. Lock held. */
 static void guard_by_size(struct block_store *s, struct block *b, uint64_t chunks, uint64_t size)
 {
     const uint32_t in_file = b->packed ? 0 : block_bytes_below(b, size);

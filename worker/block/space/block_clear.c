@@ -34,8 +34,8 @@ static bool lives_here(const struct clearing *c, const struct block *b, uint64_t
     return b->exists && b->packed && b->file == c->file && b->entry_offset == offset;
 }
 
-/* Returns the bytes of the segment's pinned and warm entries, which an eviction would have to copy. Only blocks in
- * memory count. *ret_warm: the part that is not pinned. */
+/* Returns the bytes of the segment's pinned and repeatedly read (warm) entries, which an eviction would have to copy.
+ * Only blocks in memory count. *ret_warm: the part that is not pinned. */
 static uint64_t staying_bytes(struct clearing *c, uint64_t *ret_warm)
 {
     uint64_t pinned = 0;

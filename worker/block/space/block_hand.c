@@ -303,7 +303,8 @@ static void count_freed(struct block_store *s, struct pass *p)
 static void begin_round(struct pass *p)
 {
     p->rounds++;
-    /* The first round was partial, so it proves nothing. */
+    /* Give up after a round that has brought no data closer to eviction. The first round is exempt, because it was
+     * partial. */
     p->over = (p->rounds > 1 && !p->lowered) || p->rounds == BLOCK_ROUNDS_MAX;
     if (!p->over)
         p->lowered = p->in_use = false;
@@ -327,7 +328,8 @@ static int step(struct block_store *s, struct pass *p)
     return r;
 }
 
-/* Returns the freed bytes plus `more`. Bytes that become free later count only as a last resort. */
+/* Returns the freed bytes plus `more`. Bytes that become free only when clients close their files count only in an
+ * eviction of last resort (p->hard). */
 static uint64_t freed_with(const struct pass *p, uint64_t more)
 {
     return p->freed.now + more + (p->hard ? p->freed.later : 0);
@@ -381,7 +383,7 @@ static bool is_still_vain(struct block_store *s, uint64_t need, uint64_t clean_n
 }
 
 /* Returns how much more than needed an eviction frees, so that not every fill has to evict. The margin is smaller
- * during repeated scans (a loop), where free space costs hits. */
+ * during repeated scans of more data than fits, because unused space then lowers the hit rate. */
 static uint64_t margin_of(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);

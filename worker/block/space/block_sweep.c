@@ -11,7 +11,7 @@
 #include "worker/block/state/block_space.h"
 #include "worker/block/state/block_state.h"
 
-/* The sweep's state for one bundle. */
+/* The state of freeing the unused pages of one bundle. */
 struct sweep {
     struct block_file *file; /* the bundle, held; NULL: none yet */
     bool open, full;         /* open: the sweep has opened the file; full: the bundle gets no more entries */

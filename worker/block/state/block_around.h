@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 #define BLOCK_AROUND_BYTES (UINT64_C(256) << 10) /* cloud disks count this much as one request */
-/* Cold reads of a segment from which the size of the working set is estimated. */
+/* The size of the working set is estimated after this many reads of a segment have missed the page cache. */
 #define BLOCK_AROUND_READS 32u
 
 struct block_around {
@@ -26,7 +26,8 @@ struct block_around {
     bool fits;
 };
 
-/* Should this cold read bring its neighbours? `number` counts the cold reads of all segments, on all disks. */
+/* Should this read, which missed the page cache, also prefetch the neighbouring files of its segment? `number` counts
+ * such reads of all segments, on all disks. */
 static inline bool block_around_miss(struct block_around *a, uint64_t number, uint32_t segment_bytes,
                                      uint64_t memory_bytes)
 {

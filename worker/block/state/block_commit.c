@@ -138,8 +138,8 @@ int block_store_sync_index(struct block_store *s)
 
 /* ---- numbers ---- */
 
-/* Reserve more file ids and checksum sequence numbers in the index, and write a `creating` row for each new id. Only
- * the thread that has set limit_busy calls this. */
+/* Reserve more file ids and checksum sequence numbers in the index, and write a `creating` row for each new id, so that
+ * a start after a crash can unlink its file. Only the thread that has set limit_busy calls this. */
 static int raise_limits(struct block_store *s, uint32_t ids, uint32_t seqs)
 {
     struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();

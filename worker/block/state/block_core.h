@@ -74,8 +74,8 @@ struct block_seg_writer {
     struct block_file *file; /* the file that is being appended to; NULL: none yet */
     uint64_t at;             /* next free byte */
     bool rolling;
-    /* Points to block_reserve_space() in the writer of fills. Reserving may evict, and eviction itself appends the
-     * entries that it keeps to the segment of `survivors`. */
+    /* Reserves space for a new segment. In the writer for fetched files it is block_reserve_space(), which may evict.
+     * Eviction has a separate writer (`survivors`), to which it appends the entries that it keeps. */
     int (*reserve)(struct block_store *s, uint64_t bytes, enum block_space_for what);
 };
 
@@ -111,7 +111,8 @@ struct block_store {
     struct {
         uint64_t until_bytes; /* `overflow` applies until stats.evicted_bytes reaches this */
         uint64_t old_below;   /* files and segments with lower ids are the old ones */
-        /* The value of stats.evicted_bytes up to which old data has had its share of evictions. */
+        /* During repeated scans, data from before the scans gets a fixed share of all evictions. It has had that share
+         * up to this value of stats.evicted_bytes. */
         uint64_t aged_bytes;
         uint64_t round_end; /* the first file id allocated in this round of the eviction clock */
         uint64_t read_bytes;
@@ -130,8 +131,8 @@ struct block_store {
     /* Tracks the written blocks that were unloaded from memory, though they may not be synced or checksummed yet. */
     struct {
         uint64_t round; /* the last sync round that an unloaded block waits for */
-        /* How many blocks were unloaded with open chunks, and how many of them the maintenance has searched for
-         * since. */
+        /* How many blocks were unloaded from memory with open chunks, which have no CRCs yet. And for how many of them
+         * the maintenance has since searched, to checksum them. */
         uint64_t open, open_checksummed;
         /* Position of the scan for blocks that the index marks as being written; only block_store_maintain() uses it
          * and the next two fields. */
@@ -151,8 +152,8 @@ struct block_store {
     uint64_t writable; /* used, plus the free space that written data may take */
     bool limit_stuck;  /* eviction could not get below `limit`, since the last check of the disk */
     uint64_t used, reserved;
-    /* Bytes of unlinked files that clients have open; negative if a release comes between a file's row and its
-     * unlink. */
+    /* Bytes of unlinked files that clients have open. It is briefly negative if a client releases a file after the
+     * index has recorded its deletion, but before it is unlinked. */
     int64_t left;
     uint64_t held_bytes; /* rarely read (cold) bytes that eviction could take if clients closed their descriptors */
     uint64_t recall_at;  /* no client is asked to close descriptors until stats.filled_bytes reaches this */
@@ -174,15 +175,15 @@ struct block_store {
     uint64_t flow_eager_until_ns;
     bool flow_ended;
     struct block_file *graveyard; /* files to be closed and freed, linked through hash_next */
-    /* The directory's index row: sync mark, ranges that a power cut may have lost, and boot id. */
+    /* The directory's index row: how far its data is synced, ranges that a power cut may have lost, and boot id. */
     struct block_row_dir row;
     uint64_t hand_inode, hand_segment;
     uint32_t hand_index;
     uint64_t compact_next;        /* the next segment to check for compaction; guarded by evict_lock */
     struct block_cooling cooling; /* how fast eviction turns warm blocks cold; guarded by evict_lock */
 
-    /* The last eviction that freed nothing: its error, the bytes that it needed, and clean_news at that time. Guarded
-     * by evict_lock. */
+    /* The last eviction that freed nothing: its error, the bytes that it needed, and the count of changes that may make
+     * data evictable (clean_news) at that time. Guarded by evict_lock. */
     int vain;
     uint64_t vain_bytes, vain_news, vain_until_ns;
 

@@ -143,7 +143,8 @@ static inline bool block_loop_note(struct block_loop *l, double part, bool retur
     return begins;
 }
 
-/* Returns whether these refetched bytes may start as warm, while the store is in a loop. */
+/* During repeated scans of more data than fits (a loop), returns whether evicted bytes that are fetched again may count
+ * as frequently read (warm) at once. They may if there is space, or if they have returned early. */
 static inline bool block_loop_admit(struct block_loop *l, uint64_t bytes, uint32_t away)
 {
     bool fits = bytes <= l->space;
@@ -158,10 +159,11 @@ static inline void block_cooling_apply(const struct block_loop *l, struct block_
     (block_loop_is_on(l) ? block_heat_make_cold : block_heat_cool)(h, chunks);
 }
 
-/* Choose the share of warm blocks to cool in the next round of the eviction clock. The further the last round has
- * missed its aim of cold data, the more the next one cools. During repeated scans (a loop), each replacement costs a
- * hit. So the clock then cools only half of what is missing, ignores a shortfall of up to half the aim, and after
- * cooling waits to see what the next round frees. */
+/* Choose the share of frequently read (warm) blocks whose read counts the next round of the eviction clock lowers
+ * (cools). The further the last round has fallen short of its target of evictable (cold) data, the more the next one
+ * cools. During repeated scans (a loop), each replaced chunk causes a miss. So the clock then cools only half of what
+ * is missing, ignores a shortfall of up to half the target, and after cooling waits to see what the next round
+ * frees. */
 static inline void block_cooling_round(struct block_cooling *c, struct block_loop *l)
 {
     const bool loops = block_loop_is_on(l);
@@ -185,8 +187,8 @@ static inline uint32_t block_segment_bytes_of(uint64_t capacity)
     return (uint32_t)min(max(capacity / 128, (uint64_t)1 << 20), (uint64_t)64 << 20);
 }
 
-/* Background eviction starts at the high watermark of used bytes, and stops at the low one. During repeated scans (a
- * loop) both are higher, because all free space then costs hits. */
+/* Background eviction starts at the high watermark of used bytes, and stops at the low one. During repeated scans of
+ * more data than fits (a loop) both are higher, because any unused space then lowers the hit rate. */
 static inline uint64_t block_loop_high_water(const struct block_loop *l, uint64_t capacity)
 {
     return capacity / 100 * (block_loop_is_on(l) ? 100 : 96);

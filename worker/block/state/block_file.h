@@ -116,7 +116,8 @@ void block_file_unuse(struct block_store *s, struct block_file *f);
 bool block_file_exported(const struct block_store *s, const struct block_file *f);
 bool block_file_out(const struct block_store *s, const struct block_file *f);
 
-/* Update store.held_bytes after f's cold_bytes or its export have changed. Lock held. */
+/* Update store.held_bytes, the rarely read bytes that eviction could take if clients closed their descriptors. Call it
+ * after f's cold_bytes or its export have changed. Lock held. */
 void block_file_count_held(struct block_store *s, struct block_file *f);
 
 /* Note that f has a new directory entry, so that its folder needs a sync. Lock held. */
@@ -135,8 +136,8 @@ int block_file_sync_changes(struct block_store *s, struct block_file *f);
 void block_group_sync(struct block_store *s);
 
 /* Delete a file in two steps. block_file_put_going() adds the rows to a batch, which the caller syncs. Then
- * block_file_unlink() unlinks the file and frees its `bytes`; while clients have descriptors, they count in `left`
- * instead. The caller has claimed f. Lock not held, BLOCKING. */
+ * block_file_unlink() unlinks the file and frees its `bytes`; while clients have descriptors, the bytes count as
+ * unlinked but open (`left`) instead. The caller has claimed f. Lock not held, BLOCKING. */
 void block_file_put_going(struct block_store *s, struct block_batch *batch, const struct block_file *f, uint64_t left);
 int block_file_unlink(struct block_store *s, struct block_file *f, uint64_t bytes);
 

@@ -271,7 +271,8 @@ static int keep_bundle(void *arg, uint64_t id)
     return r < 0 ? r : block_index_write(h->fresh, h->batch, false);
 }
 
-/* Keep the bundled entries whose head is damaged, as far as the old index can be read. */
+/* Keep the bundled files whose entry header is damaged, by copying their rows from the old index as far as that can be
+ * read. */
 static int keep_headless(struct healing *h)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_BLOCK), key;

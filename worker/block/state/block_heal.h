@@ -11,11 +11,12 @@
 #include "worker/block/disk/block_dir.h"
 #include "worker/block/disk/block_index.h"
 
-/* Leave a note that the index is damaged: the next open heals. */
+/* Leave a note that the index is damaged, so that the next open rebuilds (heals) it. */
 void block_heal_remember(struct block_dir *d);
 bool block_heal_wanted(struct block_dir *d);
 
-/* Heal the open (locked) directory at path. why: what was found, for the log. *ret_lost: files marked lost. */
+/* Rebuild the damaged index of the open (locked) directory at path. why: what was found, for the log. *ret_lost: files
+ * marked lost. */
 int block_heal(const char *path, struct block_dir *d, int why, uint64_t *ret_lost);
 
 /* Write the first rows of an index: its cluster and worker, and the first file id and checksum_seq. all_in_doubt: all

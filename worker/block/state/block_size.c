@@ -80,7 +80,8 @@ static int load_block(struct block_store *s, struct block_file *f, uint32_t inde
     return 0;
 }
 
-/* Load the blocks that lie beyond the file's size. Loading a block raises least_size. */
+/* Load the blocks that lie beyond the file's size. Loading a block raises least_size, the size below which the file
+ * counts as truncated by another program. */
 static int load_beyond(struct block_store *s, struct block_file *f, uint64_t size, bool tears)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, f->key);

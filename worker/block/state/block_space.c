@@ -26,7 +26,8 @@
 #define WANTED_NS  (200 * NS_PER_MS)
 #define LEAVING_NS (2 * NS_PER_S) /* descriptors that are not released within this time may never be */
 
-/* Returns whether the bytes fit beside the stored data and one segment for an eviction's survivors. Lock held. */
+/* Returns whether the bytes fit beside the stored data and the one segment that is held back for the small files that
+ * an eviction keeps. Lock held. */
 static bool fits(const struct block_store *s, uint64_t bytes)
 {
     return s->used + s->reserved + bytes + s->options.segment_bytes <= s->capacity;

@@ -113,7 +113,7 @@ static void note_unloaded(struct block_store *s, struct block *b)
     s->unloaded.round = max(s->unloaded.round, b->round);
 }
 
-/* Warn when the whole table was replaced within an hour. */
+/* Count a block that is unloaded from memory. Warn when as many were unloaded within an hour as the table holds. */
 static void count_unloaded(struct block_store *s)
 {
     const uint64_t now_ns = clock_ns();
@@ -393,8 +393,9 @@ static bool surely_lacks(struct block_store *s, struct block_row_key key)
     return block_index_get(s->index, &key, true, &row, sizeof(row)) == -ENOENT;
 }
 
-/* An absent block stays in the table until the next thread that takes a reference drops it. While lookups find existing
- * blocks (expects_absent is off), this extra lookup is skipped. */
+/* A block that is found absent stays in the table until the next thread that takes a reference drops it. While lookups
+ * find their blocks (expects_absent is off), this function returns false at once, which saves its search of the
+ * index. */
 bool block_prepare_absent(struct block_store *s, uint64_t inode, uint32_t index)
 {
     pthread_mutex_lock(&s->lock);

@@ -39,7 +39,8 @@ struct block {
     struct block_stretches mended;
     struct block_stretches gaps; /* some of the newest ranges that were never written */
     uint64_t blank;              /* chunks that were opened for a write which has not begun yet */
-    /* Holes below the synced length that are being written; a power cut may lose that data. */
+    /* Holes in the synced part of the block that are now being written. After a power cut they may look like holes
+     * again, so they then count as lost. */
     struct block_stretches filled;
     uint32_t entry_offset; /* if packed: the entry's offset in its segment or bundle */
     uint32_t entry_crc[2]; /* if packed: the CRC of each 64 KiB unit */

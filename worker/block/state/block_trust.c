@@ -185,7 +185,8 @@ void block_trust_before_read(struct block_store *s, struct block *b, uint32_t of
         return;
     bool in_memory = is_in_memory(s, f->fd, block_place_of(b, offset), n);
     if (f->type != BLOCK_FILE_BACKING) {
-        /* A segment has too many files to check which were read ahead, and they are quick to verify again. */
+        /* This miss may make the kernel read neighbouring files of the segment from the disk. They are too many to
+         * check one by one, and quick to verify again, so all count as unverified. */
         if (!in_memory)
             block_trust_withdraw_file(s, f);
         return;

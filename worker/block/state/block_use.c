@@ -142,8 +142,8 @@ void block_use_evicted(struct block_store *s, const struct block *b, uint64_t ch
                               (g->tag == tag ? block_ghost_chunks(g, t, 1) : 0) | chunks};
 }
 
-/* Mark all cached chunks as warm, so that eviction takes them last. That includes the refetched ones, which a loop
- * needs last, but they are few. */
+/* Mark all cached chunks as warm, so that eviction takes them last. This happens when repeated scans begin. It includes
+ * the chunks that were just fetched again, although the scans need those last, but they are few. */
 static void warm_all(struct block_store *s)
 {
     s->overflow.old_below = s->id_next;

@@ -26,8 +26,8 @@ void block_use_evicted(struct block_store *s, const struct block *b, uint64_t ch
 /* Note that these chunks are being fetched. */
 void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks);
 
-/* The eviction clock calls this for b. Returns whether b stays for one more round, in which the older cold data goes.
- * evict_lock held too. */
+/* The eviction clock calls this for b. Returns whether b stays for one more round because it was prefetched, so that
+ * older, rarely read data goes first. evict_lock held too. */
 bool block_use_keeps_prefetched(struct block_store *s, struct block *b);
 
 /* Returns whether eviction spares b until its first read. While programs loop over more data than fits, the eviction
@@ -35,7 +35,7 @@ bool block_use_keeps_prefetched(struct block_store *s, struct block *b);
 bool block_use_awaits_reader(const struct block_store *s, const struct block *b);
 
 /* The eviction clock calls this for clean data that is not in memory, in the file or segment with this id. Returns
- * whether the data stays. evict_lock held too. */
+ * whether to spare the data because it was cached before repeated scans began. evict_lock held too. */
 bool block_use_keeps_old(struct block_store *s, uint64_t id, uint64_t bytes);
 
 /* Returns whether the segment was created during this round of the eviction clock, and so is skipped until the next

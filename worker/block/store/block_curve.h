@@ -23,7 +23,8 @@ struct block_curve *block_curve_free(struct block_curve *c);
  * begin again when the capacity changes much. */
 void block_curve_tick(struct block_curve *c, uint64_t capacity, uint64_t written_bytes, uint64_t now_ns);
 
-/* Returns the value for block_samples.mask. The mask only gains bits. */
+/* Returns the mask that selects the sample: a chunk is sampled if these bits of its hash are 0. The mask only gains
+ * bits, so the sample only shrinks. */
 uint64_t block_curve_mask(struct block_curve *c);
 void block_curve_feed(struct block_curve *c, const struct block_samples *samples);
 

@@ -88,8 +88,9 @@ int block_export(struct block_store *s, const struct block_read *rd, struct bloc
     return r;
 }
 
-/* Returns whether cold_bytes in open files would soon force eviction to take warm data. They must exceed half of the
- * space that warm data leaves, and leave less than a quarter of the capacity in it. Lock held. */
+/* Returns whether rarely read data (cold_bytes) in files that clients have open would soon force eviction to take
+ * frequently read (warm) data. That is so if it takes over half of the space that warm data leaves, and the rest of
+ * that space is under a quarter of the capacity. Lock held. */
 static bool crowds(const struct block_store *s, uint64_t cold_bytes, uint64_t evictable)
 {
     const uint64_t kept = s->stats.warm_bytes + s->capacity - block_loop_low_water(&s->loop, s->capacity);

@@ -15,12 +15,13 @@
  * version. Errors: those of the index. */
 int block_lineage_get(struct block_store *s, const struct block_key *key, struct rec_lineage *ret);
 
-/* Store the block's lineage. It reaches the disk with the next sync of the index. Without it, a restore takes the block
- * for changed. */
+/* Store which earlier versions of the block had the same content (its lineage). It reaches the disk with the next sync
+ * of the index. Without it, masters that are restored from a backup take the block for changed. */
 int block_lineage_put(struct block_store *s, const struct block_key *key, struct rec_lineage lineage);
 
-/* Compute the lineage that the block will have when a repair has given it the version of `next`. */
+/* Compute the block's list of earlier versions with the same content (its lineage), as it will be when a repair has
+ * given it the version of `next`. */
 int block_lineage_extend(struct block_store *s, const struct block_key *next, struct rec_lineage *ret);
 
-/* Copy the lineage of a block that moves to another volume. */
+/* Copy the list of earlier versions with the same content (the lineage) of a block that moves to another volume. */
 int block_lineage_copy(struct block_store *from, struct block_store *to, const struct block_key *key);

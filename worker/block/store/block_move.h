@@ -25,7 +25,8 @@ struct block_found {
 };
 int block_move_find(struct block_store *s, uint64_t inode, uint32_t index, struct block_found *ret);
 
-/* Set the copy's role, without a sync. BLOCK_LEFT makes local clients query the worker about the block again. */
+/* Record whether this copy of the block is the valid one, is arriving, or has left for another volume (its role),
+ * without a sync. BLOCK_LEFT makes local clients query the worker about the block again. */
 int block_move_set_role(struct block_store *s, uint64_t inode, uint32_t index, enum block_role role);
 
 /* A block in the middle of a move. block_move_list() lists all blocks whose role is not BLOCK_HOME, in pages like

@@ -233,7 +233,8 @@ static int commit_entries(struct block_store *s, const struct entry *entries, un
         bytes = 0;
     }
     pthread_mutex_unlock(&s->lock);
-    /* Sync a replacement, or a power cut could bring the older epoch back. */
+    /* Sync the batch if an entry replaces an existing block, or a power cut could bring that block's older epoch
+     * back. */
     return block_store_commit(s, batch, replaces);
 }
 

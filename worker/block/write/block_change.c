@@ -294,7 +294,8 @@ int block_change(struct block_store *s, struct block *b, struct block_change *x)
     }
     bool first = !b->watched && (x->watch || x->opened), moved = memcmp(&x->filled, &b->filled, sizeof(x->filled)) != 0;
     x->watch = first || moved;
-    /* New ranges in `filled` must be synced; removed ones may reach the disk later. */
+    /* `filled` has the holes that are being written. New ranges in it must be synced to the index now; removed ones may
+     * reach the disk later. */
     x->sync |= first || (moved && !x->row);
     pthread_mutex_lock(&s->lock);
     put_rows(s, batch, b, x, delta);

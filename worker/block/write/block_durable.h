@@ -8,9 +8,10 @@
  * were skipped. With patient it waits for them instead. Call block_file_use() first. Lock not held, BLOCKING. */
 int block_durable_save(struct block_store *s, struct block_file *f, bool patient, bool *ret_all);
 
-/* At start, call the first before block_drop_recover() and the second after it. After a reboot, blocks are truncated to
- * their synced length. After a kill in the same boot, unsynced writes are synced with the next sync mark. Errors of
- * block_durable_resume(): -CV_BUSY the table is full of such blocks: sync, and continue from *at. */
+/* At start, call block_durable_recover(), block_drop_recover() and block_durable_resume(), in that order. After a
+ * reboot, blocks are truncated to their synced length. After a kill in the same boot, unsynced writes are synced by the
+ * next periodic sync. Errors of block_durable_resume(): -CV_BUSY the table of blocks in memory is full of unsynced
+ * ones: sync, and continue from *at. */
 int block_durable_recover(struct block_store *s);
 int block_durable_resume(struct block_store *s, struct block_cursor *at);
 

@@ -7,8 +7,8 @@
 /* Note that [from, from + n) of f was written. Lock held. */
 void block_flow_note(struct block_store *s, struct block_file *f, uint64_t from, uint32_t n);
 
-/* Returns whether the periodic sync skips f, because so much of it is unwritten that the thread of paced writeback
- * should write it. Lock held. */
+/* Returns whether the periodic sync skips f, because so much of it is not on disk yet that the thread which flushes
+ * large sequential writes gradually should do it. Lock held. */
 bool block_flow_defers(struct block_store *s, struct block_file *f);
 
 /* Note that all of f is about to be synced. Lock held. */

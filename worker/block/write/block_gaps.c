@@ -5,8 +5,9 @@
 #include "worker/block/state/block_core.h"
 #include "worker/block/write/block_change.h"
 
-/* Record a range that was never written. If all slots are in use, forget the lowest gap, which is a stream's oldest. A
- * lost write there then reads as at the last sync. */
+/* Record a range that was never written. If all slots are in use, forget the lowest gap, which is the oldest of a
+ * sequential writer. If a power cut loses a write there, readers get the content of the last sync instead of an
+ * error. */
 static void add_gap(struct block *b, uint32_t from, uint32_t to)
 {
     if (!block_stretches_add(&b->gaps, from, to)) {
@@ -27,7 +28,8 @@ bool block_gaps_note(struct block *b, uint32_t from, uint32_t to)
 {
     struct block_stretch gap;
     const uint64_t chunks = block_chunks_of(from, to);
-    /* Other writes of the stream may have displaced this chunk's gap from the list. */
+    /* Record the newly opened chunks as never written (gaps) again, since other writes may have pushed them out of the
+     * short list of gaps. */
     block_gaps_opened(b, b->blank & chunks);
     if (from < b->durable && block_stretches_any(&b->gaps)) {
         struct block_stretches gaps = unfilled(b);
@@ -42,8 +44,8 @@ bool block_gaps_note(struct block *b, uint32_t from, uint32_t to)
     return true;
 }
 
-/* Each gap is recorded up to its end or the end of its chunk, so that sequential writes do not each need an index
- * write. */
+/* Each never-written range (gap) that the write touches is recorded up to its end or the end of its chunk, so that
+ * sequential writes do not each need an index write. */
 bool block_gaps_fill(const struct block *b, uint32_t from, uint32_t to, struct block_stretches *filled)
 {
     bool fits = true, none = !block_stretches_any(&b->filled);

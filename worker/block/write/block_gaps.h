@@ -8,12 +8,13 @@
 
 #include "worker/block/state/block_state.h"
 
-/* Note that a write of [from, to) begins. Returns false if it has to be prepared first. */
+/* Note that a write of [from, to) begins. Returns false if it goes into a never-written range below the synced length,
+ * which block_gaps_fill() must record first. */
 bool block_gaps_note(struct block *b, uint32_t from, uint32_t to);
 
-/* Prepare a write that block_gaps_note() has refused: add its gaps to *filled. Returns false if a sync has to come
- * first. */
+/* Prepare a write that block_gaps_note() has refused: add the never-written ranges that it touches to *filled. Returns
+ * false if a sync has to come first. */
 bool block_gaps_fill(const struct block *b, uint32_t from, uint32_t to, struct block_stretches *filled);
 
-/* Note that these chunks, which were absent, have been opened. */
+/* Note that these chunks, which were absent, have been opened for writing, so their bytes count as never written. */
 void block_gaps_opened(struct block *b, uint64_t chunks);

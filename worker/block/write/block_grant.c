@@ -77,8 +77,8 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         }
         return x;
     }
-    /* Dirty content counts as clean if the grant's base is its version: it was uploaded, even if no notice of that
-     * came. */
+    /* Written content counts as clean if the grant names its version as the one in the store (the base version). It was
+     * then uploaded, even if this worker got no notice of that. */
     if (!block_dirty(b) || g->base_version == b->version) {
         x.base_version = b->version;
         x.base_length = b->length;

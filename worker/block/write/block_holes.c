@@ -34,7 +34,7 @@ static uint64_t whole_chunks(const struct block *b, uint32_t offset, uint32_t en
     return last > first ? bits_run(first, last - first) : 0;
 }
 
-/* Returns the chunks that are opened and keep some of their bytes. Lock held. */
+/* Returns the chunks that lose their CRCs through this fallocate(2), but keep some of their bytes. Lock held. */
 static uint64_t staying_chunks(const struct block *b, enum block_space how, uint32_t offset, uint32_t end)
 {
     if (how != BLOCK_ALLOCATE)
@@ -63,7 +63,8 @@ static int plan(const struct block *b, enum block_space how, uint32_t offset, ui
     return how == BLOCK_ALLOCATE ? 0 : block_change_keeps_rest(b, offset, end);
 }
 
-/* Make chunks absent. Their zeros are synced first, since nothing clears an absent chunk before it is written. */
+/* Remove punched chunks from the block. Their zeros are synced first, because a later write to an absent chunk does not
+ * clear its old bytes. */
 static int give_chunks_back(struct block_store *s, struct block *b, uint64_t chunks)
 {
     pthread_mutex_lock(&s->lock);

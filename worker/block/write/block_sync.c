@@ -130,7 +130,8 @@ static void begin_writing(struct block_store *s, struct list *files)
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Move the files that are to be synced now to `files`. Returns how far the sync mark may move afterwards. Lock held. */
+/* Move the files that are to be synced now to `files`. Returns the checksum_seq up to which all data is on disk after
+ * their sync. Lock held. */
 static uint64_t take_unsynced(struct block_store *s, bool streams_too, struct list *files)
 {
     list_for_each_safe (e, &s->unsynced)

@@ -90,8 +90,8 @@ static int end_write(struct block_store *s, const struct block_write *w, int res
 
 /* ---- opening chunks ---- */
 
-/* Plan the change that a write of [offset, end) needs. Lock held. Errors: -ENODATA content of the base is missing;
- * -EAGAIN sync the file first. */
+/* Plan the change that a write of [offset, end) needs. Lock held. Errors: -ENODATA a partly overwritten chunk must
+ * first be fetched from the under file system; -EAGAIN sync the file first. */
 static int plan(const struct block *b, uint32_t offset, uint32_t end, struct block_change *x)
 {
     int r = block_change_keeps_rest(b, offset, end);
