@@ -218,7 +218,7 @@ static bool may_check(const struct worker_periodic *c)
     return (c->all.running || c->written.running) && (!c->paced || c->credit > 0 || is_urgent(c));
 }
 
-/* Finish a page. has_more: the sweep of this page has more pages. */
+/* Finish the check of one page of blocks. has_more: the sweep that the page belongs to is not finished. */
 static void page_over(struct worker_periodic *c, bool has_more)
 {
     const bool written = c->current == &c->written;
