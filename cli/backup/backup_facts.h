@@ -6,8 +6,7 @@
 #include "cli/rpc/connect.h"
 #include "wire/access.h"
 
-/* What cv knows of one backup, or of the running cluster: its description, its keys and its size. A zeroed struct means
- * that nothing is known. */
+/* What cv knows of one backup, or of the running cluster. A zeroed struct means that nothing is known. */
 struct backup_facts {
     json_t *said;      /* the JSON that cv-master describe prints */
     json_t *keys;      /* maps each key's name to its id */

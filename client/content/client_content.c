@@ -231,8 +231,8 @@ static void missed_notices(struct curvine *cv)
         client_layout_set_missed(in, cv->notices.listener != NULL);
         client_layout_expire(in);
         client_overwrites_noticed(in);
-        /* Tell the master again before our next overwrite. We have missed notices, so readers may have opened the file
-         * since without waiting for us. */
+        /* Tell the master again before our next overwrite. If the leader could not reach us, it may have let a
+         * CURVINE_ONE_STATE reader open the file without waiting until we gave up the write lease. */
         in->overwrites.ours = OVERWRITE_NO;
         if (in->layout.missed)
             client_layout_want(in, 0, UINT64_MAX);

@@ -281,8 +281,8 @@ struct curvine {
     bool opened_posted;
     uint64_t index_seen; /* highest log index a response depended on */
     uint64_t deleted_ns; /* when a file was last deleted or truncated through us; 0: never */
-    /* When the master first and last refused a write grant because no worker could take the data, in the current series
-     * of refusals. */
+    /* When the master first and last refused a request, such as a write grant, with -CV_NO_WORKER, in the current
+     * series of refusals. */
     uint64_t refused_since_ns, refused_ns;
 
     struct client_content *content;     /* the state of open files and their data: client_files.h */

@@ -179,7 +179,8 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
     }
     if (drop_pages(t, w->inode, w->offset))
         /* A READ returned fewer bytes than requested during the invalidation, so drop the pages again. The kernel has
-         * filled that READ's page with zeros, perhaps at the file's old end, and raising the size would expose them. */
+         * filled that READ's page with zeros, perhaps at the file's old end. We cannot raise the size beyond those
+         * zeros while they are cached. */
         drop_pages(t, w->inode, w->offset);
     if (raise_size(t, w->inode))
         drop_pages(t, w->inode, 0);

@@ -37,8 +37,8 @@ bool cvfs_notify_may_cache(struct cvfs *fs, const struct curvine_attr *attr, uin
         return true;
     if (is_new_root(fs, attr->inode) || cvfs_node_is_uncached(&fs->nodes, attr->inode, true))
         return false;
-    /* Forbid caching if a notice of a change has come since the request, which makes these attributes old. The kernel
-     * may not have had the directory cached then, so that notice invalidated nothing. */
+    /* Forbid caching if a notice of a change has come since the request, because these attributes may be older than
+     * that change. The kernel may not have had the directory cached then, so that notice invalidated nothing. */
     return !cvfs_notify_received_since(fs, attr->inode, requested_ns);
 }
 

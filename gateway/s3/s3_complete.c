@@ -162,7 +162,8 @@ static bool has_parts_for_bucket(const struct completion *m)
 }
 
 /* Stores the sizes and checksums of the parts in the object's record. The checksums are left out if they exceed
- * PARTS_TEXT_MAX. Unequal part sizes count against that limit too; the text for equal sizes is short, and does not. */
+ * PARTS_TEXT_MAX. The text of the sizes counts against that limit too, unless the bucket gets the same parts: their
+ * sizes are equal, so that text is short. */
 static void record_parts(struct call *c, struct completion *m)
 {
     struct buf sums cleanup(buf_fini) = {0};

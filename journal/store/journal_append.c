@@ -172,8 +172,8 @@ static void put_first(struct journal_store *s)
     put_row(s, JOURNAL_KEY_FIRST, &row, sizeof(row));
 }
 
-/* After a compaction, delete the rows of the terms and configurations that lie before the log's first entry. The newest
- * two configurations stay in any case. */
+/* After a compaction, delete the rows of the terms that end before the log's first entry, and of the configurations
+ * that begin before it. The newest two configurations stay in any case. */
 static void trim_tables(struct journal_store *s)
 {
     struct journal_state *t = &s->state;

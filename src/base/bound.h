@@ -41,8 +41,8 @@ extern uint64_t bound_values[BOUND_COUNT]; /* changed only before other threads 
 
 #define bound(name) (bound_values[BOUND_##name])
 
-/* Lowers the size limits (bounds) of caches and queues, for tests. `text` is a comma-separated list of "NAME=VALUE", or
- * of "least", which sets every bound to its minimum. The program's CV_TEST_BOUNDS is applied before main().
+/* Lowers limits and thresholds (bounds), for tests. `text` is a comma-separated list of "NAME=VALUE", or of "least",
+ * which sets every bound to its minimum. The program's CV_TEST_BOUNDS is applied before main().
  * Errors: -ENOENT there is no such bound; -ERANGE the value is above the bound or below its least; -EINVAL not a
  * number. After an error, the earlier items of the text are already applied. */
 int bounds_lower(const char *text);

@@ -55,8 +55,9 @@ enum catalog_left_out {
  * So the removal of a tree does not wait for one recall per file. */
 #define CATALOG_GROUP_INODES 64u
 
-/* Returns the bit for this inode's group of CATALOG_GROUP_INODES ids in catalog_page_response.recalled, the set of
- * groups whose entries clients had to drop. */
+/* Returns the bit for this inode's group of CATALOG_GROUP_INODES ids in catalog_page_response.recalled. If the bit is
+ * set, the leader could not lease an entry of that group, and the client must not use the group's entries in this
+ * page. */
 static inline uint32_t catalog_group_bit(uint64_t inode)
 {
     return 1u << inode % CATALOG_PAGE_INODES / CATALOG_GROUP_INODES;

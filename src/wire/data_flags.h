@@ -74,8 +74,9 @@ enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
 #define TWINS_MAX 4u /* the most files with the same content that an origin_response names */
 
 /* The leader's responses to a worker that asks whether its blocks are still needed (blocks_check). GIVEN_UP: the block
- * was written before cv-journal force-new-cluster, which has lost the master's record of it. The worker keeps the
- * block, but reports it as damaged. SAVED: the file was uploaded since, so the block may be evicted. */
+ * was written under a grant of an earlier incarnation, and cv-journal force-new-cluster or a restore has discarded that
+ * grant. The worker keeps the block, but reports it as damaged. SAVED: the file was uploaded since, so the block may be
+ * evicted. */
 enum block_verdict { BLOCK_KEEP = 0, BLOCK_DROP = 1, BLOCK_GIVEN_UP = 2, BLOCK_SAVED = 3 };
 
 /* The flags of presence and block_state. OPEN: some chunks have no checksums yet, and get them when writing pauses.

@@ -32,8 +32,9 @@ enum op_flag {
 #define OPEN_EXEC 0x20u
 /* create.flags, with an empty name: the file has none until it is linked. O_TMPFILE without its O_DIRECTORY. */
 #define OPEN_UNNAMED 0x400000u
-/* open.flags, for CURVINE_ONE_STATE: the reader needs the file's content to stay as it is at the open. The open fails
- * with -CV_FILE_CHANGED if a writer may still overwrite bytes. That writer was told to stop, so retry. */
+/* open.flags, for CURVINE_ONE_STATE: the reader needs bytes that nobody has overwritten since the open. Appends do not
+ * matter. The open fails with -CV_FILE_CHANGED if a writer may still overwrite bytes. That writer was told to stop, so
+ * retry. */
 #define OPEN_ONE_STATE 0x10000000u
 /* rename.flags, in addition to those of renameat2(2): replace the target only if it has the given inode and version. */
 #define RENAME_IF_SAME 0x10000u

@@ -17,7 +17,9 @@
  * master ignores it. */
 #define OP_IF_IMPLICIT (1u << 28)
 /* op_head.flags of an unlink_same: fail with -CV_CONFLICT if the file is open. With this flag or OP_IF_IMPLICIT, so
- * does the removal of a directory that has a quota, or to which an access key is confined. */
+ * does the removal of a directory that has a quota or an access key's subtree at or below it. In a quota_get, the flag
+ * marks the query of the worker that evicts scratch files. The response's bytes_used then has only the bytes that count
+ * for eviction (eviction_counted()). */
 #define OP_IF_UNUSED (1u << 30)
 
 /* readdir.flags, for gateways: do not fetch the times of subdirectories from the store. With READDIR_TAGS, an entry's

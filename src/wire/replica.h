@@ -18,8 +18,8 @@ enum grant_flag {
     GRANT_OVERWRITE = 2, /* the writer will overwrite bytes of first_block that it or others wrote before */
     GRANT_RENEW = 4, /* first_block gets a new epoch, so that workers refuse an earlier write that is still in flight */
     GRANT_ANNOUNCES = 8, /* the writer changes no byte below the size without GRANT_IN_PLACE */
-    /* The writer will overwrite existing bytes of the file, in any block that it was granted, until it gives up its
-     * write lease. */
+    /* The writer will change bytes below the file's size, in any block that it was granted, until it gives up its write
+     * lease. */
     GRANT_IN_PLACE = 16,
     GRANT_QUOTAS = 64, /* the writer obeys layout.size_limit. Others get no block that begins beyond a quota */
     GRANT_WAITS = 128, /* the writer restarts the deadline of a write at each CV_STORE_WORKS */
@@ -28,7 +28,8 @@ enum grant_flag {
 /* The bits of replica_stale.flags. */
 enum stale_flag {
     /* For fsync: also mark the failed workers' replicas as stale in every block of the file whose replicas may differ
-     * (unsettled blocks). Each other block that they hold must have a replica on another worker. */
+     * (unsettled blocks). The leader refuses the request if any block with data has no usable replica on another
+     * worker. */
     STALE_UNSYNCED = 1,
     /* A failed worker has lost unsynced writes. The leader refuses the request if a block's version differs from the
      * one in the request. The other replicas may then be copies from that worker, and lack the same writes. */

@@ -238,8 +238,8 @@ void keyring_news(struct keyring *k)
     list_append_all(&waiting, &k->waiting);
     while (!list_empty(&waiting)) {
         struct keyring_waiter *w = list_entry(waiting.next, struct keyring_waiter, link);
-        /* This request was refused after we last asked the owner of the ufs for newer credentials. If none came, ask
-         * again. */
+        /* If this request was refused only after we last asked the owner of the ufs for newer credentials, and none
+         * came, ask again. */
         bool late = !k->u->next && !w->requested;
         keyring_leave(w);
         w->transient = false;
