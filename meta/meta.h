@@ -378,9 +378,11 @@ struct meta_request {
     const _Atomic uint16_t *listings;
     uint32_t hold_ms; /* A long poll has found nothing: delay the response this long, or until META_EFFECT_WRITEBACK. */
     bool awaits_counters; /* for MSG writeback_take: only META_EFFECT_COUNTERS of its attachment ends hold_ms early */
-    uint32_t prepares;    /* how often the request went back to be prepared; for metrics */
-    uint32_t rows_read;   /* the rows that all runs of the request have read; for metrics */
-    bool skips_install;   /* meta_read() found the fetched rows not worth caching with meta_install() */
+    /* How often the real run went back to be prepared, because rows were missing. If it is not 0, some dry runs of
+     * write-back fetch rows even beyond the limit of writeback_may_read_ahead(). */
+    uint32_t prepares;
+    uint32_t rows_read;            /* the rows that all runs of the request have read; for metrics */
+    bool skips_install;            /* meta_read() found the fetched rows not worth caching with meta_install() */
     struct meta_unlisted unlisted; /* the query that the request needs, after -CV_NOT_LISTED */
     struct meta_expiring expiring;
     struct buf catalog_uses;            /* struct meta_catalog_use */

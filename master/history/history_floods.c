@@ -29,7 +29,7 @@ static void end_merging(struct master_history *h, struct history_source *s)
     s->merged = (struct buf){0};
 }
 
-/* Finds or adds the rate limit of the entry's source: a user with a key on a host, or a process. Renames count
+/* Finds or adds the rate limit of the entry's source, which its user, role, host and key identify. Renames count
  * separately, since programs save files that way. A new source replaces the one whose limit is replenished earliest. */
 static struct history_source *source_of(struct master_history *h, enum history_stream stream,
                                         const struct rec_history_entry *e)

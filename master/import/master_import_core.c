@@ -151,7 +151,7 @@ static void import_prepare(struct importing *x)
     struct master_core *core = x->c->core;
     if (!leads(x->c))
         return import_end(x, -CV_NOT_LEADER);
-    /* Import no more names: listings have used up even the reserved space of the master's disk. */
+    /* Import no more names: the master's disk is too full to write the metadata database. */
     if (x->batch && x->what.count && core->refuses_new && core->disk_held)
         return import_end(x, -ENOSPC);
     master_core_read_lock(core);

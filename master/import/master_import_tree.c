@@ -505,7 +505,8 @@ void import_tree_leave(struct listing *l)
 }
 
 /* Returns the recursive listing whose next page the directory's listing should wait for, or NULL. A directory's listing
- * waits for two such pages at most. */
+ * waits for WAITED_PAGES_MAX such pages at most. For its last one, a parallel listing starts at the directory, unless
+ * the nearest listing has arrived there. */
 static struct renewal *choose_page(struct listing *l, uint64_t now)
 {
     struct import_directory *d = l->of;

@@ -337,7 +337,8 @@ static bool refuses_requester(struct master_net *n, struct rpc_request *rpc)
 }
 
 /* Returns whether to delay the response to a query for the leader. That helps if the sender searches for a new leader,
- * and we know of none later than the one that it has lost. This master may then be elected next. */
+ * and we know of no other master that leads in a later term than the sender knows. This master may then be the next to
+ * serve. */
 static bool may_wait(struct master_net *n, struct rpc_request *rpc)
 {
     struct msg_leader m;

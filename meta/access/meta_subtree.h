@@ -14,7 +14,7 @@
 #include "meta/meta_core.h"
 
 /* Checks that the caller may use the sessions that the request names. Errors: -CV_SESSION_ENDED one belongs to another
- * access key. */
+ * holder of an access key. */
 int subtree_check_sessions(const struct run *u);
 
 /* Checks the inodes and the attachment that q->message names. `type` is the message's type. Errors:

@@ -157,8 +157,8 @@ static bool is_our_newborn(const struct run *u, const struct meta_inode *i)
                        : handle_has_made(&u->m->sessions, i->id, c->session);
 }
 
-/* Does this setattr leave the access rights as they are? Only then may it be provisional: if a failover lost the
- * change, revoked rights would come back. */
+/* Is this setattr sure to leave the access rights as they are? Only then may it be provisional: if a failover lost the
+ * change, revoked rights would come back. So it may change only times. */
 static bool keeps_rights(const struct msg_setattr *m, const struct meta_inode *i)
 {
     return (S_ISDIR(i->mode) || !(i->mode & (S_ISUID | S_ISGID))) && (S_ISDIR(i->mode) || !i->xattr_count) &&

@@ -130,8 +130,9 @@ void fresh_clear(struct fresh *f)
     memset(f->slots, 0, (size_t)f->sets * FRESH_WAYS * sizeof(*f->slots));
 }
 
-/* A listing is renewed margin_ns before it expires, and earlier if listing is slow. That does not apply if a listing
- * takes half of allowed_ns or more: even listings without a pause leave the names up to twice that duration old. */
+/* A listing is renewed margin_ns before it expires. That margin grows with the listing's duration, unless the listing
+ * takes half of allowed_ns or more. An earlier start would not help then: even listings without a pause leave the names
+ * up to twice that duration old. */
 struct fresh_verdict fresh_judge(struct fresh_facts f)
 {
     const uint64_t began_ns = f.now_ns - min(f.age_ns, f.now_ns), half_ns = f.allowed_ns / 2;

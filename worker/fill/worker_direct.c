@@ -316,7 +316,7 @@ static int add_part(struct worker_fill *f, struct fill_wait *w, uint32_t first, 
 }
 
 /* Start an uncached fetch into the request's memory. A random read is split into parallel GETs if single connections to
- * the store are slow. */
+ * the store are slow, and a connection is free. */
 void direct_add(struct worker_fill *f, struct fill_wait *w)
 {
     const struct ufs *u = w->random && w->n ? worker_attachments_peek(f->o.attachments, w->block.attachment) : NULL;

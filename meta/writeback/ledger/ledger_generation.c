@@ -48,9 +48,10 @@ static bool may_end_generation(const struct ledger *l)
 }
 
 /*
- * Can no write of the closed generations make progress, so that their entries must return to the open generation (rule
- * G2)? A write that was waiting may be able to run once another entry has ended, but only its next check shows that. So
- * the result is false until all entries have been checked since a closed entry last ended.
+ * Must the entries of the closed generations return to the open one (rule G2)? They must if none of their writes is
+ * active, and a closed entry is outdated or a rename, or no further generation can be closed. A write that was waiting
+ * may be able to run once another entry has ended, but only its next check shows that. So the result is false until all
+ * entries have been checked since a closed entry last ended.
  */
 static bool must_reopen(const struct ledger *l)
 {

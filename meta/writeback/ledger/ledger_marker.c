@@ -36,8 +36,9 @@
 /*
  * A truncation to zero has destroyed the version of a file that e was to upload. May a reader of the store need that
  * version? Yes, if a marker such as _SUCCESS was written after the version and before the truncation, since the marker
- * may refer to it. Also yes for a large file, which may be a checkpoint that is being saved again, unless a marker
- * after the truncation shows that the job goes on without it.
+ * may refer to it. If a directory's rename gave the file its key, any marker from before the truncation counts. Also
+ * yes for a large file, which may be a checkpoint that is being saved again, unless the version only appends, or a
+ * marker after the truncation shows that the job goes on without the file.
  */
 static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t emptied_ns)
 {

@@ -74,8 +74,8 @@ struct block_seg_writer {
     struct block_file *file; /* the file that is being appended to; NULL: none yet */
     uint64_t at;             /* next free byte */
     bool rolling;
-    /* Reserves space for a new segment. In the writer for fetched files it is block_reserve_space(), which may evict.
-     * Eviction has a separate writer (`survivors`), to which it appends the entries that it keeps. */
+    /* Reserves space for a new segment. Only the writer for fetched files has it: block_reserve_space(), which may
+     * evict. Eviction appends the entries that it keeps to a separate writer (`survivors`). */
     int (*reserve)(struct block_store *s, uint64_t bytes, enum block_space_for what);
 };
 
