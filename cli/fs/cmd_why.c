@@ -147,8 +147,9 @@ static unsigned rank_of(const void *map, unsigned w)
     return worker->up ? worker->avoid : UINT8_MAX + 1;
 }
 
-/* Returns the worker that a reader would use for a block: one that has a replica, or the first in the block's
- * placement order that is up and not avoided. y->map.count: none. */
+/* Returns the index of the worker that a reader would use for a block, or y->map.count if there is none. It prefers a
+ * worker that is up and has a replica. Otherwise a written block gets b->worker, even if that is down. Any other block
+ * gets the first worker of its placement order that is up; avoided workers come last. */
 static unsigned worker_of(const struct why *y, const struct block_place *b)
 {
     uint64_t wanted = b->worker;

@@ -20,7 +20,7 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
         return miss;
     n = min(n, min(end * CLIENT_FILL_BYTES, length) - offset);
     uint64_t at = b->fd_offset + offset, file_end = atomic_load(&b->file_end);
-    if (at + n > file_end) { /* the known size may be outdated, so check whether the file has grown */
+    if (at + n > file_end) { /* the worker's backing file may have grown since we last checked its size */
         struct stat st;
         if (fstat(b->map->backing->fd, &st) == 0)
             file_end = (uint64_t)st.st_size;

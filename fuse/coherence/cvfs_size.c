@@ -477,7 +477,8 @@ void cvfs_sizes_init(struct cvfs *fs)
         fs->sizes.threads[i].fs = fs;
 }
 
-/* Returns whether any probe job is unfinished that s->probing no longer allows to start. Call under sizes.lock. */
+/* Returns whether a pause must still wait: a probe job is queued or running, and s->probing now forbids its kind.
+ * Call under sizes.lock. */
 static bool is_probing(const struct cvfs_sizes *s)
 {
     uint32_t for_reads = s->threads[FOR_READS].inode != 0;

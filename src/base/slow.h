@@ -23,11 +23,12 @@ struct hops {
     uint64_t ns[HOP_COUNT];
 };
 
-/* Adds the time since the last call to this stage. */
+/* Adds the time since the last call to this stage. It adds nothing if now_ns is older than that call. This can happen,
+ * because an event loop reads the clock only once an iteration. */
 static inline void hops_note(struct hops *h, enum hop hop, uint64_t now_ns)
 {
     if (now_ns <= h->last_ns)
-        return; /* the caller's time can be old, because an event loop reads the clock once an iteration */
+        return;
     h->ns[hop] += now_ns - h->last_ns;
     h->last_ns = now_ns;
 }

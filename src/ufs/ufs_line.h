@@ -55,8 +55,8 @@ bool ufs_line_is_distant(const struct ufs_line *l); /* false before the first re
 
 /* Records how long the body of a response took. */
 void ufs_line_received(struct ufs_line *l, uint64_t bytes, uint64_t spent_ns);
-/* Returns the bytes that one connection carries in a quarter of a round trip. Smaller requests are hardly faster.
- * UINT32_MAX: unknown. */
+/* Returns the bytes that one connection carries in a quarter of a round trip, but at least 128 KiB. Smaller requests
+ * are hardly faster. Returns UINT32_MAX if the speed is unknown, or if the store is not distant. */
 uint32_t ufs_line_part_bytes(const struct ufs_line *l);
 
 /* The queue of requests gives one in so many free connections to the request that has waited longest, whatever its

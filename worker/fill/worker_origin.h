@@ -22,7 +22,7 @@ struct origin {
     char *key; /* zero-terminated; a callback only borrows it */
 };
 
-/* A caller's wait for an origin. */
+/* A caller's wait to learn which object of the store has an inode's clean content (its origin). */
 struct origin_wait {
     /* Runs once, perhaps from inside worker_origins_get(). Errors: -ENOENT; -ENODATA; -CV_STALE_EPOCH the master has
      * another version; -CV_DEADLINE; -CV_STOPPING. */

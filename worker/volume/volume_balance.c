@@ -40,7 +40,9 @@ struct page {
     struct block_cursor after;
     int max;
     bool written_too; /* look up the use of written blocks too */
-    bool leaving;     /* look up the use of all blocks, and whether they have left */
+    /* The caller moves blocks off this volume. The listing then marks the blocks that have moved already. It looks up
+     * the usage of all others, except for the clean blocks of an abandoned volume. */
+    bool leaving;
     struct seen blocks[PAGE];
 };
 
