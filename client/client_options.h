@@ -24,6 +24,6 @@ struct client_tuning {
 };
 extern struct client_tuning client_tuning;
 
-/* Sets client_tuning. Call before the first handle is opened. Returns curvine_options.memory_bytes. */
 struct config;
+/* Sets client_tuning. Call before the first handle is opened. Returns curvine_options.memory_bytes. */
 uint64_t client_tune(const struct config *config);

@@ -12,9 +12,9 @@ struct cvfs_options {
 };
 extern const struct option_section cvfs_section;
 
+struct config;
 /* From now on memory_bytes and requests_max depend on the host, unless this configuration sets them. Call before other
  * threads read them. */
-struct config;
 void cvfs_options_follow_host(const struct config *config);
 uint32_t cvfs_requests_max(const struct cvfs_options *o);
 

@@ -158,9 +158,9 @@ struct meta_rights {
 };
 
 void meta_caller_squash(struct meta_caller *c, const struct meta_rights *rights);
+struct meta_request;
 /* Applies root squash and the id map to the caller of a freshly decoded message, and to the ids in it. Errors: -EINVAL
  * the id map lacks an id. */
-struct meta_request;
 int meta_request_squash(struct meta_request *q, uint16_t type);
 
 /* Does the session exist, and may a request with these rights use it? [R] */

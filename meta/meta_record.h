@@ -36,12 +36,12 @@ struct record_set {
 int records_commit(struct meta *m, const struct row *r);
 void records_fini(struct meta *m);
 
+struct run;
 /*
  * meta_op_record.c has these functions for operations that check rights and limits themselves. record_read() gives the
  * newest version, committed or not, or the revision RECORD_ABSENT. Call record_reserve() for all records of a change
  * first. It uses the request's data buffer.
  */
-struct run;
 struct rec_record record_read(struct run *u, uint8_t kind, struct text key);
 int record_reserve(struct run *u, uint32_t count, uint64_t value_bytes);
 void record_write(struct run *u, uint8_t kind, struct text key, struct text value);

@@ -36,6 +36,6 @@ struct client_job {
 /* The head with this thread's caller, for messages of client_query() whose permissions are checked. */
 struct rec_op_head client_thread_head(void);
 
-/* Wait until the loop posts `ended`. If the thread gives up first, cancel(arg) runs on the loop, perhaps several times. */
 struct loop;
+/* Wait until the loop posts `ended`. If the thread gives up first, cancel(arg) runs on the loop, perhaps several times. */
 void client_thread_wait(struct loop *loop, sem_t *ended, int (*cancel)(void *arg), void *arg);

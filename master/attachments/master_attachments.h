@@ -16,14 +16,13 @@ uint64_t master_attachments_version(const struct master_core *c);
  * stored in texts. [R] Errors: -ENOMEM. */
 int master_attachments_all(const struct master_core *c, struct buf *texts, struct wire_list *ret);
 
-/* master_attachments_describe() is the callback for master_ufs_set_describe(), and its arg is the core. It takes the
- * lock. Errors: -ENOENT; -ENOMEM. */
 /* Appends a node of the role "bucket" for each attachment whose store does not respond, with its path and the reason. A
  * directory that takes too long to list becomes a node of the role "problem". Returns the number of nodes. */
 uint32_t master_attachments_silent(struct master_core *c, struct master_ufs *ufs, struct buf *list);
 /* Counts the attachments with a directory that takes too long to list. */
 uint32_t master_attachments_slow(struct master_core *c, struct master_ufs *ufs);
 
+/* The callback for master_ufs_set_describe(). Its arg is the core. It takes the lock. Errors: -ENOENT; -ENOMEM. */
 int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attachment *ret, struct buf *texts);
 
 /* Copies the list, with "***" for secrets and with each attachment's current error. Errors: -ENOMEM. */

@@ -154,7 +154,7 @@ static inline int master_core_certain(const struct master_core *c, uint64_t term
     return certain ? 0 : -CV_BUSY;
 }
 
+struct rpc_request;
 /* Responds with an error. If the client has reached the wrong master, the response names the leader. Call on the
  * request's loop. */
-struct rpc_request;
 void master_core_refuse(struct master_core *c, struct rpc_request *rpc, int error);

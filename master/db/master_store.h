@@ -81,9 +81,9 @@ int master_store_try(struct master_store *s, enum meta_family family, struct tex
 /* Reads a key's value, and may block. Errors: -ENOENT; -CV_BAD_CHECKSUM, -EIO; -EMFILE. */
 int master_store_get(struct master_store *s, enum meta_family family, struct text key, struct master_value *ret);
 
+struct master_iter;
 /* Iterates over a snapshot of a family in key order, up to the last key that begins with prefix. It may block. With
  * `memory`, it ends instead at the first row that needs the disk, and master_iter_error() returns -EAGAIN. */
-struct master_iter;
 int master_iter_new(struct master_store *s, enum meta_family family, struct text prefix, bool memory,
                     struct master_iter **ret);
 struct master_iter *master_iter_free(struct master_iter *it);

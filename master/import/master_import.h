@@ -192,17 +192,17 @@ int master_import_new(struct master_ufs *ufs, const struct master_import_sink *s
 struct master_import *master_import_free(struct master_import *m); /* call it after the loop has ended; accepts NULL */
 DEFINE_CLEANUP(struct master_import *, master_import_free)
 
+struct meta_request;
 /* Any thread. Builds the wait for a request that got -CV_NOT_LISTED. The caller adds the term, the deadline, the loop
  * and the job. */
-struct meta_request;
 struct master_import_wait master_import_wait_of(const struct meta_request *q, uint64_t received_ns);
 /* Any thread. Starts the import of the names that a request lacks. The import owns the struct until its job runs. */
 void master_import_want(struct master_import *m, struct master_import_wait *w);
 /* Any thread. Evaluates a finished wait. Returns 0 to run the request again, or the error for its response. */
 int master_import_outcome(struct master_import *m, const struct master_import_wait *w, struct meta_request *q);
 
-/* Any thread. Counts a use of a listing that expires soon. Enough uses renew it, so that no request has to wait. */
 struct meta_expiring;
+/* Any thread. Counts a use of a listing that expires soon. Enough uses renew it, so that no request has to wait. */
 void master_import_used(struct master_import *m, const struct meta_expiring *listing, uint64_t term);
 
 /* Any thread. Lists a directory in the background. */

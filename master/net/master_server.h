@@ -78,6 +78,6 @@ void master_server_end(struct master_server *s);
 /* Returns the TCP port, which the kernel chooses if the option is 0. */
 uint16_t master_server_port(const struct master_server *s);
 
-/* The server's gauges. Any thread may read them, and they are approximate. */
 struct master_gauges;
+/* The server's gauges. Any thread may read them, and they are approximate. */
 void master_server_gauges(struct master_server *s, struct master_gauges *g);

@@ -17,8 +17,8 @@ struct attachment_writeback {
 int attachment_writeback_set(struct attachment_writeback *m, struct text name, struct text value,
                              const char **ret_expected);
 
-/* Returns whether this attachment has unsaved changes and lies at, below or above `path` ("/a"). */
 struct rec_writeback_attachment;
+/* Returns whether this attachment has unsaved changes and lies at, below or above `path` ("/a"). */
 bool attachment_has_unsaved(const struct rec_writeback_attachment *a, struct text path);
 
 /* Returns whether the store of this URI is a file system. In a bucket, a directory exists only as long as keys lie

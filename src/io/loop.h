@@ -261,8 +261,8 @@ void io_work(struct loop *loop, struct io_op *op, int (*work)(void *arg), void *
 /* Closes a socket, or any descriptor that an op has used. No op on it may be in flight. fd may be -1. Returns -1. */
 int loop_close(struct loop *loop, int fd);
 
-/* Like net_socket(), for a socket that this loop will use. */
 struct net_address;
+/* Like net_socket(), for a socket that this loop will use. */
 int loop_socket(struct loop *loop, const struct net_address *address, int *ret);
 
 /* Watches the readiness of a descriptor that belongs to a library (libcurl's multi interface), level-triggered: ready()

@@ -109,10 +109,10 @@ void rpc_conn_set_guard(struct rpc_conn *c, struct rpc_guard *g);
 struct rpc_guard *rpc_conn_guard(const struct rpc_conn *c);
 void rpc_conn_pass(struct rpc_conn *c, const struct rpc_frame *f);
 
+struct ssl_st;
 /* Starts TLS. Call it from the guard's frame(). What is queued already is sent in clear, and everything after it is
  * encrypted. Nothing may be sent until secured(). Takes ownership of the session. Errors: -CV_BAD_MESSAGE the other end
  * has sent further bytes in clear; -ENOMEM. */
-struct ssl_st;
 int rpc_conn_start_tls(struct rpc_conn *c, struct ssl_st *session);
 
 /* Returns the peer as text: its address, or for unix sockets "unix:pid". */

@@ -60,9 +60,9 @@ struct bucket_growth {
     char version[64]; /* the store's version id; "": it keeps no versions */
 };
 
+struct bucket_job;
 /* Gives an Azure append blob a version that stays the same while the blob grows (attachment/object_growth.h). Does so
  * only if we can be sure that the existing bytes do not change under that version. */
-struct bucket_job;
 void bucket_note_growth(const struct bucket_job *j, const struct bucket_growth *g, struct ufs_entry *e);
 
 struct bucket_job {
