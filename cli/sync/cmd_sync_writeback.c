@@ -175,7 +175,7 @@ struct errors {
 static int add_error(void *arg, const struct sync_object *x)
 {
     struct errors *e = arg;
-    const char *hint = sync_hint(x->entry.error);
+    const char *hint = sync_hint(&x->entry);
     unsigned at = 0;
     if (!x->entry.error)
         return 0;

@@ -46,7 +46,7 @@ bool sync_view_is_whole(const struct sync_view *v, const struct rec_writeback_at
 
 int sync_control(struct sync_view *v, uint32_t attachment, enum writeback_command command, uint64_t inode);
 /* Returns advice for an object's error. */
-const char *sync_hint(uint32_t error);
+const char *sync_hint(const struct rec_writeback_entry *e);
 
 enum flush_flag { FLUSH_OPEN_FILES = 1, FLUSH_FOR_READERS = 2 };
 /* Waits until the store has all changes made before now, and shows the progress. Returns a status. */

@@ -7,6 +7,7 @@
 #include "cli/rpc/paths.h"
 #include "cli/sync/sync.h"
 #include "client/rpc/client_query.h"
+#include "wire/writeback_conflict.h"
 
 #define CAUSES_MAX 16u /* the longest chain of dependencies that is followed */
 
@@ -175,9 +176,12 @@ int sync_control(struct sync_view *v, uint32_t attachment, enum writeback_comman
     return client_query(v->cv, MSG_writeback_control, msg_writeback_control_desc(), &m, 0, &none);
 }
 
-const char *sync_hint(uint32_t error)
+const char *sync_hint(const struct rec_writeback_entry *e)
 {
-    switch (error) {
+    if (writeback_source_is_gone(e->error, e->message))
+        return "if the file is no longer readable, write it again or remove it; otherwise upload it over any object at "
+               "its key: cv sync retry --overwrite PATH";
+    switch (e->error) {
     case CV_SYNC_CONFLICT:
         return "rename or remove your file; only if theirs is no commit and may be lost: cv sync retry --overwrite "
                "PATH";

@@ -19,6 +19,7 @@
 #include "attachment/attachment_key.h"
 #include "attachment/object_record.h"
 #include "wire/objects.h"
+#include "wire/writeback_conflict.h"
 #include "worker/writeback/writeback_condition.h"
 #include "worker/writeback/writeback_lease.h"
 
@@ -97,6 +98,11 @@ static void report_conflict(struct task *t)
     give_up(t, -CV_SYNC_CONFLICT, "the object was written or deleted since this namespace last saw it");
 }
 
+static void report_source_gone(struct task *t)
+{
+    give_up(t, -CV_SYNC_CONFLICT, WRITEBACK_SOURCE_GONE);
+}
+
 static void on_write_result(struct task *t, int r, const char *message)
 {
     bool unsent = t->read_failed && (!t->read_some || t->upload.parts > 1);
@@ -112,12 +118,17 @@ static void on_write_result(struct task *t, int r, const char *message)
         t->error = r == -ENOTEMPTY ? r : -CV_SYNC_CONFLICT;
         return task_end(t, WRITEBACK_NOT_DONE);
     }
+    /* An overwrite takes all bytes from the cache. The read has failed because the cache lacks some. */
+    if (unsent && t->what.flags & WRITEBACK_OVERWRITE && r == -CV_STALE_IDENTITY)
+        return report_source_gone(t);
     if ((unsent && (t->changed || t->what.flags & WRITEBACK_OVERWRITE)) ||
         (refused && t->what.flags & WRITEBACK_CHECK) || r == -CV_ARCHIVED || r == -CV_NO_CONDITIONS)
         return give_up(t, r, message);
     /* Another program has won: ufs_write() has checked that the object lacks our tag. */
     if (!t->read_failed && r == -CV_STALE_IDENTITY && has_condition(t))
         return give_up(t, -CV_CONFLICT, "");
+    if (!t->read_failed && r == -CV_SOURCE_CHANGED && t->checked)
+        return report_source_gone(t);
     if (!t->read_failed && (r == -CV_STALE_IDENTITY || r == -CV_SOURCE_CHANGED))
         return t->checked ? report_conflict(t) : task_with_store(t, stat_key);
     task_note(t, r, message);
@@ -383,10 +394,14 @@ static void on_base_stat(struct ufs_op *op)
     struct task *t = task_op_ended(op);
     if (op->result < 0 && op->result != -ENOENT)
         task_fail(t, op->result, op->message);
-    else if (op->result < 0 || !ufs_identity_equal(&op->entry.identity, &t->base))
-        t->segments.bytes && !t->what.expect.key.n ? task_with_store(t, abandon_segments) : report_conflict(t);
-    else
+    else if (op->result == 0 && ufs_identity_equal(&op->entry.identity, &t->base))
         open_and_write(t);
+    else if (t->segments.bytes && !t->what.expect.key.n)
+        task_with_store(t, abandon_segments);
+    else if (op->result == 0 && text_equal(t->what.base.key, t->what.key))
+        report_conflict(t);
+    else
+        report_source_gone(t);
 }
 
 static void stat_base(struct task *t, struct ufs *u)
