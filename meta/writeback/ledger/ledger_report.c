@@ -5,6 +5,7 @@
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"
 #include "meta/writeback/writeback_xattr.h"
+#include "wire/writeback_conflict.h"
 
 /* Returns until when a request of this attempt may still reach the store (K2), or 0 if none can. */
 static uint64_t late_until_ns(const struct ledger *l, const struct msg_writeback_report *msg)
@@ -260,6 +261,17 @@ static uint64_t step_ended(struct ledger *l, struct writeback_item *t, const str
     return due_ns;
 }
 
+/*
+ * Has the write failed because its file has lost its object, and has no unsaved data (W5)? A staging key may hold data
+ * that the user has yet to find in the store, so its loss does not count.
+ */
+static bool has_lost_object(const struct writeback_item *t, const struct ledger_entry *e,
+                            const struct msg_writeback_report *msg)
+{
+    return writeback_source_is_gone(msg->error, msg->message) && t->row.step_entry == e->id.number &&
+           !writeback_is_unsaved(t) && !writeback_is_staging_key(t->at.key);
+}
+
 static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
 {
     struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {0};
@@ -281,6 +293,8 @@ static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
     /* Stall the entry, so that a reopening (rule G2) can drop it if it is outdated. */
     if (e && e->exists && (ledger_has_failed(t) || is_taken_back))
         ledger_stall(e);
+    if (e && e->exists && e->row.kind == KIND_SMALL && has_lost_object(t, e, msg))
+        e->row.kind = KIND_SPARSE;
     if (ledger_reserve(l, 1, PUT_NAME_BYTES + xattrs.row.n))
         writeback_xattr_change_put(l->u, &t->inode, &xattrs);
     return ledger_commit(l);

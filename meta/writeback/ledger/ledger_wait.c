@@ -19,6 +19,8 @@
  *   because any of them may be its replacement. So one refused file stops all later deletions. A sparse file or a failed rename stops a
  *   deletion in only two cases. Either it is the new name of the deleted file, or it lies in or below the nearest directory above the deleted
  *   key that the user has not removed. A file whose key the store cannot hold stops a deletion only in the first case.
+ *   A file counts as sparse once its write has found that another program has deleted or replaced its object, unless the file is a
+ *   marker or has unsaved data. It still stops the deletions near it, which may be those of the last whole checkpoint.
  * - W6. An open entry of the phases 4 to 7 also needs *quiet*. That means no removal or rename for 250 ms, no delegated
  *   directory, and no change in the inbox that is older than a recorded one. The leader recalls a delegation after a second.
  *

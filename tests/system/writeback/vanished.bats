@@ -22,6 +22,32 @@ waits_for() { # PATH OTHER
     c sync status --files --json | jq -e --arg path "$1" --arg other "$2" 'any(.path == $path and .waits_for == $other)'
 }
 
+@test "a file whose object is gone delays only the deletions near it" {
+    attach_with run/tmp/{deleted,replaced,whole} run/old/shard set/{renamed,private} job/{1,2}
+    for key in run/tmp/deleted set/renamed set/private; do s3_delete data $key; done
+    echo theirs | s3_put data run/tmp/replaced -
+    mv m/run/tmp m/run/new
+    mv m/set/renamed m/set/other
+    chmod 600 m/set/private
+    rm -r m/run/old m/job/1
+    until_ok 20 test ! -e "$s3_data/data/job/1"
+    errors_are :/s/run/new/{deleted,replaced} :/s/set/{other,private}
+    run -3 c sync errors
+    has CV_SYNC_CONFLICT
+    has "write it again or remove it"
+    lacks "rename"
+
+    # The old checkpoint is the only whole one, so it stays until the user decides.
+    rm m/run/new/replaced m/set/{other,private}
+    until_ok 20 errors_are :/s/run/new/deleted
+    until_ok 20 waits_for :/s/run/old/shard :/s/run/new/deleted
+    s3_get data run/old/shard | cmp - content
+    rm m/run/new/deleted
+    saved
+    keys_are "job/2 run/new/whole run/tmp/replaced"
+    [ "$(s3_get data run/tmp/replaced)" = theirs ]
+}
+
 @test "a file with unsaved data, or with another program's object at its new key, still delays all deletions" {
     attach_with a/{changed,moved} job/{1,2}
     c sync pause
