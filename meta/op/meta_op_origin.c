@@ -12,11 +12,32 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_forget.h"
 #include "meta/writeback/writeback.h"
+#include "meta/writeback/writeback_item.h"
 #include "wire/meta_flags.h"
+#include "wire/writeback_conflict.h"
 #include "attachment/object_growth.h"
 
 #define CHECK_BLOCKS_MAX 2048u
 #define YOUNG_NS         (3600ll * 1000000000)
+
+/*
+ * Must a reader that misses the inode's object wait for a step of write-back? 1 or 0. It must not wait for the upload
+ * of cv sync retry --overwrite, which reads the whole file and so would wait for itself. Either the conflict has shown
+ * that the object is gone, or the upload writes another key. But a store that can rename may still move the object.
+ */
+static int may_be_moving(struct run *u, const struct meta_inode *i)
+{
+    struct meta_writeback_row row;
+    if (!writeback_is_busy(i) || !(i->writeback_flags & MARK_OVERWRITE))
+        return writeback_is_busy(i);
+    int r = writeback_row_read(u, i, &row);
+    if (r < 0)
+        return r == -CV_BAD_FORMAT ? 1 : r;
+    if (row.step != WRITEBACK_UPLOAD || !row.conflict)
+        return 1;
+    const bool only_writes = row.in_ledger && row.step_entry && !row.step_moves;
+    return !only_writes && !writeback_source_is_gone(CV_SYNC_CONFLICT, row.message);
+}
 
 /* Describes the object that an inode's content comes from. The response's strings lie in the request's data. */
 static int find_origin(struct run *u, const struct meta_inode *inode, bool with_twins, struct msg_origin_response *a)
@@ -27,13 +48,16 @@ static int find_origin(struct run *u, const struct meta_inode *inode, bool with_
     /* Only a file with an object has an origin, or a directory, which gives its key prefix. */
     if (!S_ISDIR(i.mode) && (!S_ISREG(i.mode) || !i.base_version))
         return -ENODATA;
+    const int moving = may_be_moving(u, &i);
+    if (moving < 0)
+        return moving;
     *a = (struct msg_origin_response){.attachment = i.attachment,
                                       .version = i.base_version,
                                       .base_bytes = i.base_bytes,
                                       .mtime_ns = i.ufs_mtime_ns,
                                       .size = i.ufs_length,
                                       .parent = i.parent,
-                                      .moving = writeback_is_busy(&i)};
+                                      .moving = moving};
     const struct text version = object_grows(i.ufs_version) ? i.ufs_version : freeze_version_of(u, &i);
     uint32_t etag = i.ufs_etag.n;
     u->q->data.n = 0;

@@ -67,3 +67,46 @@ waits_for() { # PATH OTHER
     until_ok 20 eval 'c sync errors | grep taken-too'
     until_ok 20 waits_for :/s/job/2 :/s/a/taken-too
 }
+
+@test "--overwrite saves a cached file whose object is gone, and reports the others again" {
+    attach_with d/{cached,cold} private
+    c fs cat :/s/d/cached | cmp - content
+    for key in d/cached d/cold private; do s3_delete data $key; done
+    mv m/d m/e
+    chmod 600 m/private
+    until_ok 20 count_is blocked 3
+    c sync retry --overwrite :/s
+    until_ok 20 count_is blocked 2
+    until_ok 20 errors_are :/s/e/cold :/s/private
+    s3_get data e/cached | cmp - content
+    echo again >m/e/cold
+    rm m/private
+    saved
+    keys_are "e/cached e/cold"
+}
+
+overwrite_fails_in_a_directory() { # OPTION...
+    up
+    mkdir store
+    seq 20000 >store/f
+    c mount "file://$PWD/store" :/s "$@"
+    c mount :/s m
+    ls -l m
+    c sync pause
+    chmod 600 m/f
+    rm store/f
+    c sync resume
+    until_ok 20 errors_are :/s/f
+    c sync retry --overwrite :/s/f
+    until_ok 20 errors_are :/s/f
+    rm m/f
+    saved
+}
+
+@test "--overwrite reports such a file again if the store is a directory" {
+    overwrite_fails_in_a_directory --mode fs
+}
+
+@test "it does so with --rw, too" {
+    overwrite_fails_in_a_directory --rw
+}
