@@ -103,10 +103,10 @@ overwrite_fails_in_a_directory() { # OPTION...
     saved
 }
 
-@test "--overwrite reports such a file again if the store is a directory" {
+@test "if the store is a directory, --overwrite reports a file whose object is gone again" {
     overwrite_fails_in_a_directory --mode fs
 }
 
-@test "it does so with --rw, too" {
+@test "with --rw, --overwrite reports a file whose object is gone again" {
     overwrite_fails_in_a_directory --rw
 }
