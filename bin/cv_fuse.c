@@ -111,8 +111,8 @@ static int join_masters(const struct option_list *masters, struct buf *out)
     return r < 0 ? r : buf_append(out, "", 1);
 }
 
-/* Puts the key file's path into the environment. A later process that commits a dead mount's last changes then finds
- * the same key: by the environment, or beside the configuration. */
+/* Puts the key file's path into the environment. If the mount dies, a later process commits its last changes, and needs
+ * the same key. It finds the key through the environment, or beside the configuration file. */
 static int name_key_file(const struct daemon *d)
 {
     const char *named = config_options(daemon_config(d), cluster)->key_file;
@@ -134,7 +134,8 @@ static uint64_t library_bytes(const struct serving *s)
     uint64_t share = cvfs_budget(s->o).library_bytes, chosen = client_tune(config);
     if (!s->o->memory_bytes)
         return chosen;
-    client_tuning.default_memory_bytes = 0; /* the budget is a hard limit */
+    /* The mount's memory budget is a hard limit, so the client library must not grow its memory. */
+    client_tuning.default_memory_bytes = 0;
     if (!config_is_set(config, &client_section, "memory_bytes"))
         return share;
     return config_is_set(config, &cvfs_section, "memory_bytes") ? min(chosen, share) : chosen;
@@ -410,11 +411,9 @@ static struct serving serving_by(int link_fd)
                             .link = {.fd = link_fd, .healthy = loops_are_running, .lock = PTHREAD_MUTEX_INITIALIZER}};
 }
 
-/*
- * The main function of the daemon that the supervisor starts. A terminal or a service manager may signal both
- * processes. The first signal still stops the daemon, since a blocked signal is kept even if it is ignored. A second
- * one is for the supervisor to act on.
- */
+/* The main function of the daemon that the supervisor starts. A terminal or a service manager may signal both
+ * processes, so the daemon ignores SIGTERM and SIGINT. The first signal still stops the daemon, since a blocked signal
+ * stays pending even if it is ignored. Only the supervisor acts on a second signal. */
 static int child_main(int argc, char **argv)
 {
     struct serving s = serving_by(SUPERVISOR_LINK_FD);

@@ -96,7 +96,8 @@ struct cvfs_request {
     /* The bytes that the response takes in the slot. The handler sets this before it returns. */
     uint32_t response_bytes;
     uint32_t resident; /* bytes of the slot beyond its head that may have memory */
-    /* How much this request has added to the channel's needed_bytes, spare_bytes and writing_bytes. */
+    /* This request's share of the channel's three memory sums: memory in use, memory kept unused, and memory of
+     * WRITEs. */
     uint32_t needed, spare, writing;
     const struct cvfs_op *op;
     const struct fuse_in_header *in;
@@ -116,7 +117,7 @@ struct cvfs_request {
         _Atomic uint64_t inode, offset, end;
         _Atomic uint8_t state;
     } locked;         /* the pages that the request keeps locked: cvfs_locked.c */
-    uint8_t first;    /* the first byte of a file that is being opened */
+    uint8_t first;    /* the buffer for the one byte that an open reads to check that the file is readable */
     uint64_t scratch; /* for the handler's use: the flags of an OPEN, the offset of a READDIR, ... */
     uint64_t requested_ns;
     bool as_root; /* the request is sent as root, since the kernel would run it whatever the caller's rights */
@@ -138,10 +139,12 @@ struct cvfs_channel {
     pthread_cond_t freed;
     uint32_t *idle; /* a stack of request numbers: the last used is the next */
     uint32_t idle_count;
-    /* The memory of all slots beyond their heads: the limit, in use, and kept unused (cvfs_request.c). */
+    /* The memory of all request buffers (slots), without the first pages that each slot keeps: the limit, the part in
+     * use, and the part that is kept unused (cvfs_request.c). */
     uint64_t budget_bytes, needed_bytes, spare_bytes;
-    uint64_t writing_bytes;                       /* the part of needed_bytes that WRITEs have */
-    const struct cvfs_request *_Atomic paused_by; /* a WRITE after which no thread reads requests for a while */
+    uint64_t writing_bytes; /* the part of needed_bytes that WRITEs have */
+    /* The WRITE that has brought writing_bytes to its limit, and so has paused the reading of requests. */
+    const struct cvfs_request *_Atomic paused_by;
     uint64_t paused_until_ns;
     _Atomic bool holding; /* the daemon is about to be replaced, so new writes wait */
     struct list held;
@@ -185,7 +188,8 @@ struct cvfs_locks {
  * daemon/cvfs_closes.c. */
 struct cvfs_closes {
     struct client_closes requested;
-    enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place; /* where the search for closes is now */
+    /* Where the search looks now: in the kernel's queue, at the threads that read it, or among our running requests. */
+    enum { CLOSES_IN_KERNEL, CLOSES_IN_THREADS, CLOSES_IN_SLOTS } place;
     uint32_t passes, background;
     /* Each thread's counters at the moment when the kernel's queue was found empty. */
     uint32_t dispatch_seqs[CVFS_THREADS_MAX], served[CVFS_THREADS_MAX];
@@ -243,7 +247,7 @@ struct cvfs {
         struct cvfs_block *next;
         struct cvfs_metrics *metrics;
     } * blocks;
-    /* The mount's number, unique in this process; it identifies the mount's counter block of a thread. */
+    /* The mount's number, unique in this process. A thread uses it to find its counters for this mount. */
     uint64_t number;
 };
 

@@ -71,7 +71,8 @@ uint32_t accounts_count(struct accounts *all)
 
 /* ---- housekeeping ---- */
 
-/* Probes the leader. Any request would do. Because of the digests, the response lists only workers that have changed. */
+/* Checks that the leader responds. Any request would do; this one fetches the map of workers. It sends the hashes of
+ * the last map, so the response lists only workers that have changed. */
 static int query_leader(struct accounts *all, struct curvine *cv)
 {
     const struct msg_workers m = {.digests = {(const char *)all->map_digests, sizeof(all->map_digests)}};
@@ -98,7 +99,8 @@ int accounts_reach(struct accounts *all)
     r = query_leader(all, cv);
     if (r < 0 || all->may_fetch)
         return r;
-    r = client_key_fetch(cv, TEXT(""), 0, &none); /* no key has the empty id */
+    /* Test whether the masters let the gateway fetch keys, with an id that no key has. */
+    r = client_key_fetch(cv, TEXT(""), 0, &none);
     all->may_fetch = r == 0 || r == -CV_KEY_REVOKED;
     return all->may_fetch ? 0 : r;
 }

@@ -22,8 +22,9 @@ struct pinned_pages {
     struct list link;
     struct account *account;
     struct buf pins; /* an array of struct lent, oldest first */
-    int socket;      /* a duplicate of a socket that the gateway has closed first, or -1 */
-    int queued;      /* bytes in the socket's send queue when it last shrank */
+    /* A duplicate of the connection's socket, kept after the gateway has closed it to watch the send queue; or -1. */
+    int socket;
+    int queued; /* bytes in the socket's send queue when it last shrank */
     uint64_t idle_ms, due_ms;
 };
 
@@ -53,8 +54,8 @@ static void pinned_pages_free(struct pinned_pages *l)
     free(l);
 }
 
-/* The ranges of one block have equal pins, so only one of them is kept. Pins of bytes that the client must have read by
- * now are released. */
+/* Adds a pin, a reference that keeps the worker from changing its file. The ranges of one block have equal pins, so
+ * only one of them is kept. Pins of bytes that the client must have read by now are released. */
 void pinned_pages_add(struct pinned_pages *l, void *pin, uint64_t end)
 {
     struct lent *last = l->pins.n ? (struct lent *)(l->pins.p + l->pins.n) - 1 : NULL;

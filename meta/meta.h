@@ -78,7 +78,7 @@ struct meta_options {
     uint32_t block_shift; /* new files have blocks of 1 << block_shift bytes; 0: META_BLOCK_SHIFT; 12 to 30 */
     /* The replicas of a written block, unless meta_on_replicas() decides. 0: 1; at most META_REPLICAS_MAX. */
     uint32_t replicas;
-    bool notes_birth; /* a new namespace gets the record DEFAULT_KEY, if its feature level allows replicas */
+    bool notes_birth; /* a new namespace records that it began with replicas (DEFAULT_KEY), if its level allows them */
     /* The number of inodes whose last comparison with their store is remembered. 0: memory_bytes decides. */
     uint32_t fresh_slots;
     /* Handle numbers begin above this one. Each process needs a different one, since two may lead in one term. */
@@ -145,7 +145,7 @@ struct meta_caller {
 
 /* What the key of a request allows (meta_subtree.h). All zero: everything. The daemon checks the type of message. */
 struct meta_rights {
-    uint64_t holder; /* whose key it is: wire/access.h */
+    uint64_t holder; /* identifies the owner of the request's key (wire/access.h) */
     bool confined;   /* the request may use only the sessions and jobs of `holder` */
     bool read_only;
     uint64_t subtree; /* the directory that confines the request; 0: the whole namespace */
@@ -158,9 +158,9 @@ struct meta_rights {
 };
 
 void meta_caller_squash(struct meta_caller *c, const struct meta_rights *rights);
+struct meta_request;
 /* Applies root squash and the id map to the caller of a freshly decoded message, and to the ids in it. Errors: -EINVAL
  * the id map lacks an id. */
-struct meta_request;
 int meta_request_squash(struct meta_request *q, uint16_t type);
 
 /* Does the session exist, and may a request with these rights use it? [R] */
@@ -278,7 +278,7 @@ struct meta_unlisted {
     uint64_t directory;
     uint32_t attachment;
     struct text key, name;
-    uint64_t oldest_ns; /* the result of a query from this time or later will do */
+    uint64_t oldest_ns; /* a query of the store that began at this time or later is fresh enough */
     bool known;         /* we have stale metadata, which may be shown if the store does not respond */
     uint64_t serves_ns; /* the attachment's max_staleness, for which the result serves later requests; 0: not set */
     enum meta_sought sought;
@@ -378,9 +378,11 @@ struct meta_request {
     const _Atomic uint16_t *listings;
     uint32_t hold_ms; /* A long poll has found nothing: delay the response this long, or until META_EFFECT_WRITEBACK. */
     bool awaits_counters; /* for MSG writeback_take: only META_EFFECT_COUNTERS of its attachment ends hold_ms early */
-    uint32_t prepares;    /* how often the request went back to be prepared; for metrics */
-    uint32_t rows_read;   /* the rows that all runs of the request have read; for metrics */
-    bool skips_install;   /* meta_read() found the fetched rows not worth caching with meta_install() */
+    /* How often the real run went back to be prepared, because rows were missing. If it is not 0, some dry runs of
+     * write-back fetch rows even beyond the limit of writeback_may_read_ahead(). */
+    uint32_t prepares;
+    uint32_t rows_read;            /* the rows that all runs of the request have read; for metrics */
+    bool skips_install;            /* meta_read() found the fetched rows not worth caching with meta_install() */
     struct meta_unlisted unlisted; /* the query that the request needs, after -CV_NOT_LISTED */
     struct meta_expiring expiring;
     struct buf catalog_uses;            /* struct meta_catalog_use */
@@ -454,7 +456,7 @@ struct meta_import_name {
     uint64_t size, mtime_ns;
     uint64_t time_ns;       /* the modification time that users see; 0: mtime_ns */
     struct text xattrs;     /* extended attributes, encoded as in base/xattr_list.h */
-    uint32_t storage_class; /* object_class_number() */
+    uint32_t storage_class; /* the object's storage class, as numbered by object_class_number() */
 };
 
 /* A part of a store's listing, to be imported into the namespace. It must stay valid while the request runs. */
@@ -682,7 +684,7 @@ enum meta_effect_kind {
     META_EFFECT_SAVED,     /* the store has the inode's written blocks; a: its new base_version */
     META_EFFECT_WRITEBACK, /* write-back has work, or has finished some */
     META_EFFECT_COUNTERS,  /* the write-back counters of attachment a have changed */
-    META_EFFECT_FENCED,    /* workers are to refuse writes under the epochs from a to epoch */
+    META_EFFECT_FENCED,    /* workers must refuse writes to the inode under the epochs from `a` to `epoch` */
     META_EFFECT_SESSION_OPENED,
     META_EFFECT_SESSION_CLOSED, /* `session` has ended */
     META_EFFECT_ATTACHMENTS,    /* an attachment was added, changed or removed: inode is its directory, a its id */

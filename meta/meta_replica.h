@@ -38,7 +38,8 @@ static inline bool extent_held_by(const struct meta_extent *row, uint64_t worker
 }
 bool extent_is_unsettled(const struct meta *m, const struct meta_extent *row);
 
-/* These functions change only the decoded row. extent_flag() with 0 just upgrades the row. */
+/* These functions change only the decoded row. extent_flag() with no flag just converts the row to the current
+ * format. */
 void extent_flag(const struct meta *m, struct meta_extent *row, uint32_t flags);
 void extent_add_stale(const struct meta *m, struct meta_extent *row, uint64_t worker);
 void extent_forget_stale(struct meta_extent *row, uint64_t worker);
@@ -58,8 +59,8 @@ bool extent_has_unreported_writer(const struct meta *m, uint64_t inode, const st
 
 /* The repairs that an extent row needs. */
 struct repair_need {
-    bool copies;   /* too few replicas are on workers that stay */
-    bool drops;    /* a worker with a replica is draining */
+    bool copies;   /* the block needs a new replica, since too few are on workers that stay */
+    bool drops;    /* a replica must be dropped, since its worker is draining */
     bool compares; /* the block's replicas may differ or be damaged, so they must be compared */
     bool trims;    /* the block has too many replicas, and all are up */
     bool awaits;   /* a worker that keeps its replica is down */

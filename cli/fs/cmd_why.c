@@ -57,7 +57,7 @@ enum way {
 };
 
 static const struct {
-    const char *from; /* the source's name; it must not change, since scripts compare it */
+    const char *from; /* where the bytes are read from, as printed; scripts compare this word, so it must not change */
     const char *text;
 } ways[WAYS] = {
     [WAY_ZEROS] = {"zeros", "never written, so nothing is read"},
@@ -127,7 +127,7 @@ static enum way way_from(const struct why *y, unsigned w)
 }
 
 /* Returns the index of a worker that is up and has a replica of the block, or y->map.count if there is none. Like a
- * reader, it prefers the lowest `avoid`, and then this host. */
+ * reader, it prefers the worker that the master advises against least (`avoid`), and then this host's. */
 static unsigned replica_of(const struct why *y, const struct block_place *b)
 {
     unsigned found = y->map.count;
@@ -147,8 +147,9 @@ static unsigned rank_of(const void *map, unsigned w)
     return worker->up ? worker->avoid : UINT8_MAX + 1;
 }
 
-/* Returns the worker that a reader would use for a block: one that has a replica, or the first in the block's
- * placement order that is up and not avoided. y->map.count: none. */
+/* Returns the index of the worker that a reader would use for a block, or y->map.count if there is none. It prefers a
+ * worker that is up and has a replica. Otherwise a written block gets b->worker, even if that is down. Any other block
+ * gets the first worker of its placement order that is up; avoided workers come last. */
 static unsigned worker_of(const struct why *y, const struct block_place *b)
 {
     uint64_t wanted = b->worker;
@@ -570,7 +571,7 @@ static bool find_attachment(const struct msg_attachment_list_response *list, uin
     uint32_t longest = 0;
     bool found = false;
     rec_for_each (attachment, m, &list->attachments) {
-        uint32_t n = m.path.n > 1 ? m.path.n : 0; /* the root's path "/" counts as empty */
+        uint32_t n = m.path.n > 1 ? m.path.n : 0; /* for the root "/", the prefix is empty, so that any path matches */
         bool below = strncmp(path, m.path.p, n) == 0 && (path[n] == '/' || !path[n]);
         if (id ? m.attachment != id : !below || n < longest)
             continue;

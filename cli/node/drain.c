@@ -70,7 +70,7 @@ int drain_count(struct curvine *cv, uint64_t worker, struct drain_count *ret)
 
 struct giving_up {
     struct curvine *cv;
-    uint64_t inode; /* the last file noted */
+    uint64_t inode; /* the file of the last block handled, so that its further blocks are skipped */
     uint64_t saved;
 };
 
@@ -163,8 +163,8 @@ static void report_failure(struct drain *d, const struct rec_repair_failure *f, 
         progress_note(&d->progress, "waiting for inode %" PRIu64 ": %s", f->inode, why);
 }
 
-/* Returns 1 if waiting longer for the drain is useless. It judges only the files in d->requested. Later files are
- * judged once these have moved. */
+/* Returns 1 if waiting longer for the drain is useless. It judges only the files whose move was requested
+ * (d->requested). The other files are judged once these have moved. */
 static int should_give_up(struct drain *d, uint64_t idle_ms)
 {
     struct buf body cleanup(buf_fini) = {0};

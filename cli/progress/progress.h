@@ -48,8 +48,8 @@ struct progress_style {
     bool colour, utf8;
 };
 
-/* Appends one line, without a newline. LIVE never exceeds style->width columns: it omits the least important parts
- * first. Errors: -ENOMEM. */
+/* Appends one progress line, without a newline. The form that is redrawn on a terminal never exceeds style->width
+ * columns: it omits the least important parts first. Errors: -ENOMEM. */
 int progress_render(const struct progress_view *v, enum progress_form form, const struct progress_style *style,
                     struct buf *ret);
 
@@ -66,7 +66,7 @@ struct progress {
     const char *leaves; /* what an interrupt may leave behind, printed if it ends the process at once; or NULL */
     _Atomic uint64_t files, files_total, bytes, bytes_total, failed;
     _Atomic bool counted;
-    _Atomic bool unfinished; /* the work ends early, as if it were interrupted */
+    _Atomic bool unfinished; /* the work was cancelled or has not ended, so it is reported like an interrupt */
     uint64_t began_ns;
     struct thread thread;
     pthread_mutex_t mutex; /* guards the fields below, and the stream `to` */

@@ -21,7 +21,7 @@ void client_io_collect(struct curvine_request *q);
 void client_io_start(struct curvine *cv, struct curvine_request *q); /* any thread */
 
 enum client_light_way {
-    LIGHT_DECLINED, /* nothing has happened: submit the request */
+    LIGHT_DECLINED, /* the request was not served or changed, so the caller submits it the normal way */
     LIGHT_ENDED,    /* the request has its results, and done() does not run */
     LIGHT_STARTED,  /* done() will run, on any thread of the library */
 };
@@ -45,7 +45,8 @@ bool client_light_read(struct client_io *io);
 
 /* Returns whether an object can be opened as a light file. Any thread. */
 bool client_light_suits(const struct curvine_attr *attr, const struct rec_layout *l);
-/* Returns a counter of changes; read it before checking that the object is current. */
+/* Returns a counter that shows client_light_open() whether the inode may have changed in between. Read it before
+ * checking that the object's catalog entry is current. */
 uint64_t client_light_stamp(const struct curvine *cv, uint64_t inode);
 /* Opens a light file. Takes *unsent_open if it succeeds. NULL: the object does not suit, something has changed since
  * client_light_stamp() returned `stamp`, or the inode has a client_inode. */

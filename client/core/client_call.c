@@ -34,8 +34,9 @@ static void on_master_call(struct curvine_request *q);
 
 /* ---- slots ------------------------------------------------------------------------------------------------------------ */
 
-/* Reserves the last of several slots for grants and commits. Other changes may wait for an upload that waits for our
- * writes, so they must not take all slots. */
+/* Returns whether the call may use this slot of the session; a slot carries one mutation at a time. The last of several
+ * slots is reserved for write grants and commits. Other changes may wait for an upload that waits for our writes, so
+ * they must not take all slots. */
 static bool may_use_slot(const struct client_call *call, uint32_t slot)
 {
     return slot == 0 || slot + 1 != call->cv->slot_count || call->lead.type == MSG_write_grant ||
@@ -420,7 +421,7 @@ void client_handle_back(struct curvine *cv, uint64_t inode, uint64_t handle)
 {
     struct client_master_call *m = cv->state != CLIENT_CLOSING ? calloc(1, sizeof(*m)) : NULL;
     if (!m)
-        return; /* the handle ends with the session */
+        return; /* no close is sent; the master closes the handle when the session ends */
     struct msg_close q = {
         .head = {.uid = geteuid(), .gid = getegid(), .pid = (uint32_t)getpid()}, .inode = inode, .handle = handle};
     client_master_call(cv, m, MSG_close, false, false, msg_close_desc(), &q,

@@ -65,7 +65,7 @@ struct delegation_tree {
     uint64_t used_ns;
     uint32_t attachment;
     uint32_t entry;        /* the tree's index in change_log.roots */
-    uint32_t key_space;    /* as in changes_response */
+    uint32_t key_space;    /* the bytes that the store allows in a key after the root's key; 0: no known limit */
     uint32_t longest_path; /* no path below the root has more bytes */
     bool has_store;
     uint8_t replicas; /* how many of the offered workers get a new block; 0: one, and replicas cannot be marked stale */
@@ -173,7 +173,8 @@ bool delegation_may_access(const struct delegation_run *u, const struct delegati
  * has checked that it fits. */
 void delegation_log_request(struct delegation_run *u, struct rec_change chosen);
 void delegation_log_message(struct delegations *o, uint16_t type, const void *message, uint64_t time_ns);
-/* Records in the request that the next logged change is its own. */
+/* Saves the number of the next logged change in the request's record, so that a restarted daemon does not run the
+ * request twice. */
 void delegation_log_note(const struct delegation_run *u, uint64_t inode);
 
 /* Log a node's open handles, or the return of a tree to the leader. Both return false when the log is full: retry

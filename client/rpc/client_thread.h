@@ -22,7 +22,8 @@ struct client_thread {
 
 extern _Thread_local struct client_thread client_thread;
 
-/* Returns this thread's head_flags, with the greatest age of a listing that fresh_ms allows now. */
+/* Returns the flags for this thread's requests: client_thread.head_flags, plus how old a store's listing may be, as
+ * computed from client_thread.fresh_ms. */
 uint32_t client_thread_flags(void);
 
 /* How fresh the names must be that a job looks up by path, and how many it will look up. They are sent beside
@@ -35,6 +36,6 @@ struct client_job {
 /* The head with this thread's caller, for messages of client_query() whose permissions are checked. */
 struct rec_op_head client_thread_head(void);
 
-/* Wait until the loop posts `ended`. If the thread gives up first, cancel(arg) runs on the loop, perhaps several times. */
 struct loop;
+/* Wait until the loop posts `ended`. If the thread gives up first, cancel(arg) runs on the loop, perhaps several times. */
 void client_thread_wait(struct loop *loop, sem_t *ended, int (*cancel)(void *arg), void *arg);

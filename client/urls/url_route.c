@@ -54,8 +54,8 @@ static bool parse(struct text url, const char *endpoint, struct store_name *ret)
     return true;
 }
 
-/* Returns the form of the URL to compare with the attachment `a`. An attachment that the key may not see does not
- * reveal its endpoint. NULL: no memory. */
+/* Returns the form of the URL to compare with the attachment `a`. If our access key may not see the attachment, the
+ * leader reveals only a hidden form of its URL (url_hide()), so ours is hidden likewise. NULL: no memory. */
 static const struct store_name *form_for(struct parsed_url *u, const struct rec_attachment *a)
 {
     if (a->path.n)
@@ -84,7 +84,9 @@ struct choice {
     int route;
     struct store_name top;
     struct text directory;
-    bool hidden, unsure, ambiguous; /* why an attachment in mode fs may prevent a clear choice */
+    /* Obstacles to a clear choice. hidden: an attachment that may have the URL shows no path. unsure: one in mode fs
+     * may or may not have the URL. ambiguous: two in mode fs match, and may be different stores. */
+    bool hidden, unsure, ambiguous;
 };
 
 static void consider_attachment(struct choice *c, const struct rec_attachment *a, const struct store_name *u)

@@ -56,7 +56,7 @@ static void close_old(struct client_inode *in, uint64_t handle)
 {
     struct client_master_call *m = calloc(1, sizeof(*m));
     if (!m)
-        return; /* the handle ends with the session */
+        return; /* no memory to send a close; the master closes the handle when the session ends */
     struct msg_close q = {.inode = in->inode, .handle = handle};
     client_head(in, &q.head);
     client_master_call(in->cv, m, MSG_close, false, false, msg_close_desc(), &q, UINT64_MAX, on_old_closed);
@@ -94,7 +94,7 @@ static void on_reopened(struct client_master_call *m, int result)
     if (result == 0)
         result = msg_open_response_decode(m->response.p, m->response.n, &a);
     if (result == 0) {
-        if (f->handle && a.handle != f->handle) /* masters of 0.1.0 may give the same number again */
+        if (f->handle && a.handle != f->handle) /* a restarted master could give the same number again */
             close_old(in, f->handle);
         if (f->handle && in->writer->grant_handle == f->handle)
             in->writer->grant_handle = a.handle;
@@ -155,8 +155,8 @@ static void reopen(struct curvine_file *f)
 
 /* ---- reasserting many handles at once ---- */
 
-/* Handles the master's result for one reasserted handle. After an error, the file is reasserted once more if `again`
- * is set, and else opened anew by itself. */
+/* Handles the master's result for one handle that we have reported to it (MSG reassert). After an error, the handle is
+ * reported once more if `again` is set. Otherwise the file gets a new handle, by a request of its own. */
 static void reasserted(struct curvine_file *f, int error, bool again)
 {
     f->reopening = false;
@@ -267,7 +267,7 @@ static void on_report_done(struct rpc_call *call, int result, const struct rpc_f
 {
     struct curvine *cv = container_of(call, struct curvine, report_call);
     if (result == -CV_DEADLINE || result == -CV_BUSY || result == -CV_REPLAY_FIRST)
-        cv->content->report_done = true; /* the next renewal retries */
+        cv->content->report_done = true; /* send the message again after the session's next renewal */
     else
         report_done(cv);
 }
@@ -315,8 +315,9 @@ void client_reopen_one(struct curvine_file *f)
     if (f->stale || f->reopening || f->closing || (!f->handle && !f->register_ns))
         return;
     f->stale = true;
-    /* Request a new handle if the version under our writes is unchecked. The leader checks it only for a handle that
-     * it does not know, and this handle may be newer than the writes. */
+    /* Request a new handle if the leader has not yet checked the file version on which our uncommitted writes build.
+     * The leader checks that version only for a handle that it does not know, and it may know this one, which may be
+     * newer than the writes. */
     f->refused = !f->handle || f->inode->writer->base_unreported;
     f->inode->pending.reopening++;
     f->cv->content->stale_files++;
@@ -363,7 +364,9 @@ static uint64_t oldest_write_handle(const struct client_inode *in)
 
 static void mark_handles_stale(struct client_inode *in)
 {
-    /* Keep an earlier choice: a newer handle may come from this leader, which would not check it. */
+    /* Choose the handle with which the leader checks the file version under our uncommitted writes. Keep an earlier
+     * choice that is still unchecked: a newer handle may come from this leader, which checks only handles that it does
+     * not know. */
     if (!in->writer->base_unreported)
         in->writer->base_handle = oldest_write_handle(in);
     list_for_each (e, &in->open_files)

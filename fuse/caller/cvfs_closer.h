@@ -10,8 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* What is known about the processes that use one handle. All zero: each FLUSH counts as the opener's, as for a
- * handle of an earlier daemon. */
+/* What is known about the processes that use one handle. If it is all zero, as for a handle of an earlier daemon, each
+ * FLUSH counts as coming from the process that opened the file. */
 struct cvfs_closer {
     uint32_t opener;
     bool follows_writers;    /* a close by the last writer finalizes the file, as the opener's does */
@@ -20,7 +20,7 @@ struct cvfs_closer {
     _Atomic bool unflushed;
     _Atomic bool has_written;
     _Atomic bool truncated;  /* the file was truncated or created through this handle */
-    _Atomic bool is_program; /* the handle's syncs do not come from an NFS server */
+    _Atomic bool is_program; /* a sync of this handle came from an ordinary program, not from an NFS server */
     /* The opener has closed a descriptor; a mapping has written since the last finalization. */
     _Atomic bool closed, mapped;
     /* Where the handle's only write ended, if that write just set the size (CVFS_WRITES_STRETCH); else 0. */

@@ -75,7 +75,8 @@ static void synced(struct cvfs_request *r)
     cvfs_submit(r, synced);
 }
 
-/* Syncs the names, and everything else that was acknowledged before. */
+/* Handles fsync of a directory. It makes the directory's names durable, and all other changes of names and attributes
+ * that this mount has acknowledged. */
 void cvfs_op_fsyncdir(struct cvfs_request *r)
 {
     r->q.op = CURVINE_FSYNC;
@@ -221,7 +222,7 @@ static void serve(struct cvfs_request *r)
     }
 }
 
-/* Notes a directory's access time: a listing from the start counts. A master of version 0.1 does not send the
+/* Notes a directory's access time. Only a listing from the start counts, and only if its response has the directory's
  * attributes. */
 static void note_access(struct cvfs_request *r)
 {

@@ -160,8 +160,9 @@ void cvfs_retry_note_reply(const struct cvfs_request *r, int error)
 
 /* ---- the files that retried lookups keep open ---- */
 
-/* Returns whether a lookup must keep its file open for a retried call. A path ends in one file, but the kernel may look
- * its name up several times. No call removes a read-only name. */
+/* Returns whether a lookup must keep its file open, so that it is not deleted under a system call that the kernel
+ * retries. A path ends in one file, so a retry keeps files of one name only, which the kernel may look up several
+ * times. A read-only file need not be kept, since no call removes it. */
 bool cvfs_retry_needs_pin(const struct cvfs_request *r)
 {
     const struct curvine_attr *attr = &r->q.attr;
@@ -275,7 +276,8 @@ static int result_for_removed(struct cvfs_request *r)
     case CURVINE_UNLINK:
     case CURVINE_RMDIR:
     case CURVINE_RENAME: return cvfs_retry_is_active(r) ? -ENOENT : -ESTALE;
-    case CURVINE_READDIR: return r->q.inode == r->fs->root ? -ESTALE : -ENOENT; /* libc takes ENOENT for the end */
+    /* libc treats ENOENT from readdir as the end of the listing. */
+    case CURVINE_READDIR: return r->q.inode == r->fs->root ? -ESTALE : -ENOENT;
     case CURVINE_READLINK: return read_pinned_target(r);
     case CURVINE_GETATTR:
     case CURVINE_SETATTR:

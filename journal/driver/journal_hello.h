@@ -23,7 +23,7 @@
 /* The purpose of a connection. Channels keep bulk data from delaying urgent messages. Numbers are on the wire. */
 enum peer_channel {
     PEER_CONTROL = 1,  /* every message of the core but APPEND: heartbeats, votes, responses */
-    PEER_ENTRIES = 2,  /* APPEND */
+    PEER_ENTRIES = 2,  /* the APPEND messages, which carry log entries */
     PEER_SNAPSHOT = 3, /* the files of a snapshot */
     PEER_IDENTIFY = 4, /* requests only the node's id, or a digest of its log; closed after the response */
 };
@@ -32,8 +32,8 @@ enum peer_channel {
 /* Bits of `features`, which older journals leave 0. */
 enum peer_feature {
     /* The sender is a member in its log's configuration. So its incarnation really exists, and is not just a number
-     * that was given to an empty log (cv-journal join --incarnation). Only then does a node of an earlier incarnation
-     * give way. */
+     * that was given to an empty log (cv-journal join --incarnation). Only such a sender makes a node of an earlier
+     * incarnation stop voting. */
     PEER_IS_MEMBER = 1,
 };
 

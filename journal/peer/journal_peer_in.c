@@ -52,9 +52,9 @@ static void note_refused(struct journal_peers *p, uint64_t node, const char *fro
     counter_add(&journal_driver_metrics(p->driver)->peer_refused, 1);
 }
 
-/* Refuse a connecting node that is known not to be a member. Only a leader knows that, or a node that saw it removed by
- * a committed configuration. A follower may lack the very entries that added the node (Raft dissertation, 4.1), and
- * must take them from whichever node leads. */
+/* Refuse a connecting node that is known not to be a member. We know that only if we lead, or saw it removed by a
+ * committed configuration. A follower must accept unknown nodes: one may be the new leader, added by entries that the
+ * follower still lacks (Raft dissertation, 4.1). */
 static int check_member(struct journal_peers *p, uint64_t id, struct msg_peer_hello_response *response)
 {
     const struct raft_conf *conf = journal_driver_conf(p->driver);
@@ -175,7 +175,7 @@ static void on_hello(struct peer_in *in, const struct rpc_frame *f)
                                                 text_of(rpc_conn_peer(in->conn))});
     uint32_t later = journal_hello_later(&p->options.self, hello.cluster, hello.incarnation, hello.features);
     if (p->later && r != -CV_WRONG_CLUSTER) {
-        response.incarnation = p->later; /* pass on the incarnation that we learned */
+        response.incarnation = p->later; /* tell the peer of the cluster's later incarnation */
         journal_hello_refuse(&response, r = -CV_WRONG_INCARNATION,
                              "the cluster was founded again without this journal: it must rejoin as a new member");
     }
@@ -296,7 +296,7 @@ static void accepted(struct io_op *op, int result)
     if (p->stopping)
         peers_finish_stop(p);
     else if (result >= 0 || result == -ECONNABORTED || result == -EINTR)
-        peers_start_accept(p); /* otherwise the timer retries in a second */
+        peers_start_accept(p); /* accept the next connection; after other errors, the timer does so in a second */
 }
 
 void peers_start_accept(struct journal_peers *p)

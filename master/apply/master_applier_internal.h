@@ -49,7 +49,7 @@ struct applier_snapshot {
     uint64_t context, index; /* copied from the journal's snapshot request */
     uint64_t until_ns;       /* the deadline of SNAPSHOT_FLUSH */
     struct manifest manifest;
-    char directory[64]; /* the state that SNAPSHOT_CHECK opens */
+    char directory[64]; /* the folder with the received state, which SNAPSHOT_CHECK verifies */
 };
 
 struct master_applier {
@@ -79,15 +79,15 @@ struct master_applier {
     uint8_t role;
     uint64_t start_index;                /* the first log index of our term: execution waits until it is applied */
     uint64_t elected_ns, elected_behind; /* when the role changed, and how many entries were unapplied then */
-    bool applied_unreported;             /* the journal waits for link_applied: see applier_report_applied() */
-    uint64_t applied_reported;           /* the index last reported to the journal */
+    bool applied_unreported;   /* the database writer is far behind, so newly applied entries are not reported yet */
+    uint64_t applied_reported; /* the index last reported to the journal */
     /* The journal must be told the disk's state; the database's damage has been noticed. */
     bool disk_unreported, damage_reported;
     struct master_probe probe;
-    enum link_unfit disk_speed;           /* LINK_FIT, _SLOW or _HUNG */
-    int broken;                           /* the database writer's fatal error: the master is about to restart */
-    uint64_t sequence;                    /* the number of the last proposal since link_role_seen */
-    uint64_t commit_index, durable_index; /* as reported by the journal */
+    enum link_unfit disk_speed; /* how the database's disk responds: LINK_FIT, LINK_SLOW or LINK_HUNG */
+    int broken;                 /* the database writer's fatal error: the master is about to restart */
+    uint64_t sequence;          /* the last proposal's number; it restarts with a new role, or after -CV_BUSY */
+    uint64_t commit_index, durable_index; /* the journal's last committed and last durable log index */
     uint64_t filling_since_ns;            /* when the open batch got its first operation; 0: it is empty */
     uint64_t opened_ns;                   /* when a client's first change joined the open batch, or 0 */
     uint32_t modes;                       /* bit 1 << mode for each ack mode in use */
@@ -139,7 +139,7 @@ struct master_applier {
         struct master_admin *admin; /* the backup request that is on a file thread */
         struct manifest manifest;
     } backup;
-    struct list admins; /* struct master_admin: waiting for the journal, or a flush */
+    struct list admins; /* administrators' requests (struct master_admin) that wait for the journal or a flush */
     uint64_t admin_context;
 
     struct master_home *homes[MASTER_HOMES_MAX];
@@ -184,8 +184,9 @@ void applier_respond_or_wait(struct master_applier *s, struct master_request *q)
 /* Releases the responses whose batches are safe now. If it returns true, call applier_post(s, true). */
 bool applier_release(struct master_applier *s);
 void applier_release_early(struct master_applier *s); /* [W] in mode "applied", reads see executed changes at once */
-/* [W] Determines which ack modes are in use. `changed` means that an attachment's mode may have changed. A weaker mode
- * then takes effect only when the leases of all sessions on the old mode have expired. */
+/* [W] Determines which ack modes are in use, that is, how far a change must be replicated before its response leaves.
+ * `changed` means that an attachment's mode may have changed. A weaker mode then takes effect only when the leases of
+ * all sessions on the old mode have expired. */
 void applier_check_ack_modes(struct master_applier *s, bool changed);
 
 /* --- master_applier_execute.c */
@@ -199,8 +200,8 @@ void applier_propose_some(struct master_applier *s);
 /* [R] Returns how long the open batch may stay open, counted from its first operation. */
 uint64_t applier_window_ns(const struct master_applier *s);
 
-/* Returns how long a batch of only provisional changes may stay open. Nobody waits for it, so it stays open until the
- * commit of their file can join it. */
+/* Returns how long a batch of only provisional changes may stay open. Nobody waits for such a batch, so it stays open
+ * long enough for the request that commits the written file to join it. */
 static inline uint64_t applier_unhurried_ns(const struct master_applier *s)
 {
     return s->options->max_unreplicated_ms * NS_PER_MS / 2;

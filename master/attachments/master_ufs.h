@@ -37,7 +37,7 @@ void master_ufs_stop(struct master_ufs *u);
 
 struct loop *master_ufs_loop(struct master_ufs *u);
 
-/* --- preflight --- */
+/* --- preflight: checks a store before an attachment is created or changed --- */
 struct master_ufs_check {
     /* The results of the check. message has the failure and its remedy, or a remark, or "". */
     int result;
@@ -109,7 +109,7 @@ bool master_ufs_is_writable(struct master_ufs *u, uint32_t attachment);
 /* Which directories may be listed speculatively, without a client's request. That happens only in buckets. */
 enum master_ufs_guess {
     GUESS_NOTHING,
-    GUESS_LISTED, /* only directories that were listed before or are next in a walk, since each new name costs a HEAD */
+    GUESS_LISTED, /* list speculatively only what was listed before or is next in a walk: each new name costs a HEAD */
     GUESS_ALL,
 };
 enum master_ufs_guess master_ufs_guess(struct master_ufs *u, uint32_t attachment);
@@ -146,7 +146,7 @@ struct master_ufs_slow {
 };
 void master_ufs_note_listed(struct master_ufs *u, uint32_t attachment, uint64_t inode, struct text directory,
                             uint64_t took_ns);
-/* Any thread. Returns how many requests got old names since the store began to fail. */
+/* Any thread. Returns how many requests were served from expired metadata since the store began to fail. */
 uint64_t master_ufs_freshness(struct master_ufs *u, uint32_t attachment, struct master_ufs_slow *ret);
 
 /* Any thread. Appends the store's current error to text, if it is failing. Errors: -ENOMEM. */

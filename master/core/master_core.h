@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The state that all threads of a master share: the namespace with its lock, the database below it, and atomic fields
- * that say whether this master leads and which responses may leave. All other state belongs to one thread.
+ * that say whether this master leads and which responses may leave. The leases and the clock are shared too, and
+ * each has its own mutex.
  *
  *      network loops   read lock: look up, prepare            wait for `safe`
  *      applier         write lock: execute, commit, apply     advances `safe`
@@ -30,7 +31,7 @@ enum master_disk { MASTER_DISK_OWN = 1, MASTER_DISK_JOURNAL = 2 };
 struct master_core {
     struct meta *meta;
     struct master_store *store;
-    struct meta_base base; /* meta's view of store */
+    struct meta_base base; /* the callbacks through which `meta` reads `store` */
     pthread_rwlock_t lock; /* the read lock [R] and write lock [W] of meta.h; a waiting writer goes first */
     struct master_leases leases;
     struct master_clock clock;
@@ -50,10 +51,10 @@ struct master_core {
     /* From this time on (clock_ns()), the modes of attachments count even if they are weaker than the cluster's. */
     _Atomic uint64_t attachment_acks_ns;
     _Atomic uint64_t released_index; /* the log index of the last released batch or applied entry; responses carry it */
-    _Atomic uint64_t view;           /* rises, under the write lock, when unreleased batches are undone */
+    _Atomic uint64_t view;           /* counts how often unreleased batches were undone; changes under the write lock */
     _Atomic uint64_t writeback_news; /* counts the changes with META_EFFECT_WRITEBACK */
-    /* Counts of the changes with META_EFFECT_COUNTERS: for all attachments, and for each at attachment %
-     * MASTER_NEWS_SLOTS. */
+    /* How often write-back's counters have changed (META_EFFECT_COUNTERS): in all attachments, and for each attachment
+     * at the index attachment % MASTER_NEWS_SLOTS. */
     _Atomic uint64_t counter_news, slot_news[MASTER_NEWS_SLOTS];
     _Atomic uint64_t led_since_ns; /* when this master began to lead */
     _Atomic uint64_t node;         /* our journal's id */
@@ -66,7 +67,7 @@ struct master_core {
     _Atomic uint64_t damaged_ns;   /* when a read of the database first failed (clock_ns()), or 0 */
     _Atomic uint32_t incarnation;  /* the cluster's incarnation */
     _Atomic uint32_t later;        /* a later incarnation that has replaced ours, according to a peer; or 0 */
-    _Atomic bool left;             /* our journal has left because of `later`, so this master no longer serves */
+    _Atomic bool left; /* our journal has left the cluster, since a later incarnation replaced ours; we serve no more */
 
     _Atomic uint64_t repair_wants_bytes; /* the space that missing replicas need; written by the repair */
 
@@ -153,7 +154,7 @@ static inline int master_core_certain(const struct master_core *c, uint64_t term
     return certain ? 0 : -CV_BUSY;
 }
 
+struct rpc_request;
 /* Responds with an error. If the client has reached the wrong master, the response names the leader. Call on the
  * request's loop. */
-struct rpc_request;
 void master_core_refuse(struct master_core *c, struct rpc_request *rpc, int error);

@@ -43,7 +43,7 @@ struct master_import_name {
     uint64_t mtime_ns; /* the content's mtime; 0: use that of the identity */
     enum ufs_type type;
     struct ufs_identity identity;
-    uint32_t mode, uid, gid; /* mode 0: the store has none */
+    uint32_t mode, uid, gid; /* permissions and owner; mode 0: the store has none for this name */
     bool unchecked;          /* no LIST has checked whether a directory has this name too */
     bool gone;               /* the name does not exist in the store; no other field is set */
 };
@@ -131,7 +131,8 @@ struct master_import_sink {
     /* Returns whether the directory has subdirectories, and its whole tree is listed and has fewer than `names` names.
      * May be NULL. */
     bool (*is_small_tree)(void *arg, uint64_t directory, uint32_t names);
-    /* Returns an attachment's freeze, without its digest. May be NULL. */
+    /* Returns the record of whether and at which time the attachment is frozen, without the digest of its files. May be
+     * NULL. */
     struct rec_freeze (*freeze)(void *arg, uint32_t attachment);
 };
 void master_import_done(struct master_import_batch *b, int error);
@@ -143,12 +144,13 @@ struct master_import_wait {
     struct text prefix; /* the directory's key according to the caller; empty: not given */
     uint64_t directory;
     struct text name; /* the wanted name, or empty for all; valid until the wait ends */
-    /* If not empty, only the dates of these directories are wanted (undated_next()); valid until the wait ends. */
+    /* If not empty, only the modification times of these directories are wanted (undated_next()); valid until the wait
+     * ends. */
     struct text undated;
     uint64_t oldest_ns;    /* a query that began at this time or later is fresh enough */
     uint64_t staleness_ns; /* how long the result also serves later requests */
     uint64_t term;         /* the term of our leadership; 0: not given */
-    bool known;            /* the namespace has an expired result */
+    bool known;            /* the namespace has stale metadata from an earlier query of the store */
     bool guess_lacks_name; /* a fresh speculative listing did not have the name */
     /* in_tree: a recursive listing of a surrounding tree could renew the directory. wants_listing: list all names, or
      * only look up `name` if that is too slow. */
@@ -161,7 +163,7 @@ struct master_import_wait {
     enum meta_sought sought;      /* what the caller expects the one name to be */
     uint32_t job_names;           /* how many names a job will look up here, including this one; 0: not given */
     struct meta_changes *changes; /* collects the directory's differences from the store; may be NULL */
-    uint64_t session;             /* with changes: the caller's session */
+    uint64_t session;             /* the session that wants `changes` */
     bool compare_only;            /* with changes: leave the namespace unchanged */
     bool forgets; /* with changes: forget the directory's files, without a query; -CV_BUSY during a listing */
     uint64_t deadline_ns;
@@ -190,17 +192,17 @@ int master_import_new(struct master_ufs *ufs, const struct master_import_sink *s
 struct master_import *master_import_free(struct master_import *m); /* call it after the loop has ended; accepts NULL */
 DEFINE_CLEANUP(struct master_import *, master_import_free)
 
+struct meta_request;
 /* Any thread. Builds the wait for a request that got -CV_NOT_LISTED. The caller adds the term, the deadline, the loop
  * and the job. */
-struct meta_request;
 struct master_import_wait master_import_wait_of(const struct meta_request *q, uint64_t received_ns);
 /* Any thread. Starts the import of the names that a request lacks. The import owns the struct until its job runs. */
 void master_import_want(struct master_import *m, struct master_import_wait *w);
 /* Any thread. Evaluates a finished wait. Returns 0 to run the request again, or the error for its response. */
 int master_import_outcome(struct master_import *m, const struct master_import_wait *w, struct meta_request *q);
 
-/* Any thread. Counts a use of a listing that expires soon. Enough uses renew it, so that no request has to wait. */
 struct meta_expiring;
+/* Any thread. Counts a use of a listing that expires soon. Enough uses renew it, so that no request has to wait. */
 void master_import_used(struct master_import *m, const struct meta_expiring *listing, uint64_t term);
 
 /* Any thread. Lists a directory in the background. */

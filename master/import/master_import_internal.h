@@ -42,22 +42,23 @@ struct listing {
     bool begun, requesting, more, importing; /* importing: the namespace has a batch or a removal to do */
     bool progress;                           /* the current page has delivered entries */
     bool guess; /* the listing is speculative, and continues only while its directory's lookups have paid for it */
-    /* The price of each page of a speculative listing, in HEADs, which the directory's lookups must have earned. */
+    /* The cost of each page of a speculative listing, in HEAD requests. Each lookup in the directory adds to a budget,
+     * which must cover this cost. */
     uint32_t page_price;
     struct ufs_watch watch; /* the listing's progress, which includes imports and the removal of unlisted names */
     /* When the listing really began; requested_ns may be the time of an older cached page or resumed listing. */
     uint64_t begun_ns;
     uint64_t moved_ns, slowest_ns; /* the listing's progress at the last tick, and its longest wait for progress */
     bool was_down;                 /* the store was down during the listing, so the duration is meaningless */
-    bool gave_up;                  /* the listing may have stopped retrying, so its requests stay for the next one */
-    struct flat_page *flat;        /* a page of a recursive listing to request first */
-    bool given;                    /* the listing began with a page that has all its keys: see import_listing_give() */
-    bool awaits_tree;    /* the listing waits for the recursive listing of its tree: see import_tree_await() */
-    uint32_t tree_pages; /* the pages of its tree's recursive listing that this listing has waited for */
-    bool from_flat;      /* a cached page of a recursive listing may have the directory's keys */
-    bool in_flat_tree;   /* one recursive page had the keys of the directory and of its subdirectories */
-    uint64_t oldest_ns;  /* a cached page must have been requested at this time or later */
-    bool forgets;        /* the listing requests no pages, and only removes names */
+    bool gave_up;           /* the listing may have stopped retrying; if it fails, its requests wait for the next */
+    struct flat_page *flat; /* a page of a recursive listing to request first */
+    bool given;             /* the listing began with a page that has all its keys: see import_listing_give() */
+    bool awaits_tree;       /* the listing waits for the recursive listing of its tree: see import_tree_await() */
+    uint32_t tree_pages;    /* the pages of its tree's recursive listing that this listing has waited for */
+    bool from_flat;         /* a cached page of a recursive listing may have the directory's keys */
+    bool in_flat_tree;      /* one recursive page had the keys of the directory and of its subdirectories */
+    uint64_t oldest_ns;     /* a cached page must have been requested at this time or later */
+    bool forgets;           /* the listing requests no pages, and only removes names */
     bool failed;
     int error;
     struct ufs_cursor cursor;
@@ -69,11 +70,12 @@ struct listing {
     struct import_seen seen;
     struct directory_date date;
     struct master_import_sweep sweep;
-    /* Set if reports_changes; the namespace owns it during a batch or the removal of unlisted names. */
+    /* The changes that the listing has found, if reports_changes is set. The namespace owns this field while it imports
+     * a batch or removes unlisted names. */
     struct meta_changes changes;
     struct meta_changes left_out; /* names that cannot be shown */
     bool reports_changes;         /* a waiting request wants the changes */
-    struct {                      /* a caller that got -CV_STORE_WORKS and will return for the changes */
+    struct { /* identifies a caller that got -CV_STORE_WORKS, and will retry to fetch the changes */
         uint64_t session, oldest_ns, until_ns;
     } owed;
     bool lingers;     /* the listing has ended, and waits only for the caller that will return for the changes */
@@ -100,14 +102,15 @@ struct import_lookup {
     uint64_t requested_ns;
     enum meta_sought sought;
     bool known; /* the namespace has the name, and removes it if the store has lost it */
-    /* A listing has imported names during this lookup; that listing may be older, and may include this name. */
+    /* A listing has imported names during this lookup. It may have added this name from an older state of the store, so
+     * a lookup that finds nothing must remove the name. */
     bool overtaken;
     bool head_only;    /* the HEAD's result decides whether to check for keys below the name */
     bool alone;        /* no directory of the same name is expected beside the object */
     bool no_directory; /* a fresh cached page shows no directory of this name, so the HEAD decides alone */
     bool beside;       /* a directory of the same name exists too */
     bool by_list;      /* the HEAD was refused, so op is a listing */
-    bool other;        /* the found entry has another name */
+    bool other;        /* the lookup has not found the wanted name: it is gone, or the entry has another name */
     struct ufs_entry found;
     struct buf extra;          /* storage for `found`: a symlink's target, or xattrs */
     struct flat_page *preview; /* the page of direct entries that `below` fills; may be NULL */
@@ -191,8 +194,9 @@ void import_tree_stop(struct master_import *m);
 void import_tree_fini(struct master_import *m);
 /* Returns whether the directory's whole tree was listed, and its keys fit into one page. */
 bool import_tree_is_small(const struct import_directory *d);
-/* Counts a use of a directory that has expired or soon will, as credit for one recursive listing of a surrounding tree.
- * Refreshing the directory alone would cost `heads` HEADs. Returns whether such a listing runs. */
+/* Counts a use of a directory whose listing has expired or soon will. Refreshing the directory alone would cost `heads`
+ * HEAD requests, and that amount is added to the budget for one recursive listing of a surrounding tree. Returns
+ * whether such a listing runs. */
 bool import_tree_pay(struct import_directory *d, const struct master_import_wait *w, uint32_t heads, uint64_t now);
 /* Returns whether a running recursive listing of a tree can reach this directory within a few pages. */
 bool import_tree_brings(const struct import_directory *d, uint64_t now);
@@ -227,8 +231,9 @@ int import_set_prefix(struct import_directory *d, struct text prefix); /* Errors
 struct rec_freeze import_freeze_of(const struct import_directory *d);
 /* Returns the value for ufs_op.as_of_ns in the directory's requests. */
 uint64_t import_as_of_ns(const struct import_directory *d);
-/* Ends the wait if the attachment is frozen, and returns whether it did. If not, w may now wait for all names, because
- * a lookup would show the current object. */
+/* Ends the wait if the attachment is frozen, and returns whether it did. If the attachment is being frozen by object
+ * versions, w then waits for a whole listing, because a lookup would show the current object instead of the frozen
+ * version. */
 bool import_freeze_serves(struct import_directory *d, struct master_import_wait *w);
 /* Hadoop's older connectors and EMR mark a directory with an empty object of this suffix. Write-back would not move or
  * delete it with its directory, so it stays a file in writable attachments. */
@@ -244,18 +249,20 @@ const struct flat_page *import_flat_page_of(const struct import_directory *d, ui
 /* Returns whether the directory is *plain*: its bucket is read-only, allows speculative listings, and does not show the
  * objects' metadata as attributes. */
 bool import_is_plain(const struct import_directory *d);
-bool import_has_unique_names(const struct import_directory *d); /* see UFS_UNIQUE_NAMES */
+/* Has the user declared that no object has the name of a directory (UFS_UNIQUE_NAMES)? */
+bool import_has_unique_names(const struct import_directory *d);
 /* Returns the cached page of the directory's direct entries (its preview), or NULL if there is none with entries.
  * Unless import_is_plain(), the entries lack metadata, and only distinguish files from directories. */
 const struct flat_page *import_preview_of(const struct import_directory *d, uint64_t oldest_ns);
-/* Returns the cached page of the directory's direct entries, but only if it has just been fetched for the directory's
- * date and may serve a listing. */
+/* Returns the cached page of the directory's direct entries, but only if it has just been fetched to find the
+ * directory's modification time, and may serve a listing. */
 const struct flat_page *import_dating_preview_of(const struct import_directory *d, uint64_t oldest_ns);
 
 /* Ends a wait. After a store's failure, a wait with an expired result stays until it is known whether the store is
  * down. */
 void import_wait_end(struct master_import_wait *w, int result);
-/* Returns whether the request waits for the whole listing. A job does, so that it does not pay for its name twice. */
+/* Returns whether the request waits for the whole listing. A job that wants many names does, so that its name does not
+ * cost both a lookup and a listing. */
 static inline bool import_waits_for_all(const struct master_import_wait *w)
 {
     return w->job_names >= IMPORT_PAGE_HEADS;

@@ -12,7 +12,7 @@
 #define IMPORT_PAGE_HEADS 13u   /* this many HEADs cost as much as one page, at the prices of S3 */
 #define IMPORT_RENEW_USES 4u    /* this many uses renew an expiring listing; fewer may all come from one command */
 
-/* A directory's known size, and the credit that its lookups have earned towards speculative listings. */
+/* A directory's known size, and its budget (credit) for speculative listings, which grows with each lookup in it. */
 struct import_account {
     uint64_t names;             /* a lower bound of the directory's number of names */
     bool listed;                /* `names` was exact at the last listing */
@@ -24,7 +24,7 @@ struct import_account {
     uint64_t previewed_ns; /* when the directory's first page (its preview) was last requested */
     uint64_t job_ns;       /* when a job last paid for a speculative listing */
     bool found_file;       /* the last lookup found a file */
-    bool had_name;         /* a new name in the directory has been requested */
+    bool had_name;         /* a client has already looked up a new name in the directory */
 };
 
 enum import_reply { NOT_KNOWN, SAYS_NO, SAYS_YES };
@@ -46,7 +46,8 @@ struct import_facts {
     uint64_t preview_ns, preview_names;
     /* A fresh cached page has the directory's direct entries; a fresh recursive page covers the directory. */
     bool has_preview, has_page;
-    bool tree_is_small, tree_brings; /* the results of import_tree_is_small() and import_tree_brings() */
+    /* The directory's tree fits into one page; a running recursive listing will reach the directory soon. */
+    bool tree_is_small, tree_brings;
     /* The replies to PLAN_QUERY_TREE, PLAN_QUERY_WALK and PLAN_QUERY_FLAT. */
     enum import_reply tree, walk, flat;
 };
@@ -63,11 +64,12 @@ struct import_plan {
         /* The next three actions report the visit to a prefetcher. The caller then plans again with its reply. */
         PLAN_QUERY_TREE, /* is a recursive listing of the surrounding tree under way? */
         PLAN_QUERY_WALK, /* does the prefetch for a tree walk bring the directory? */
-        PLAN_QUERY_FLAT, /* has the visit earned a flat (recursive) page? */
+        PLAN_QUERY_FLAT, /* has the visit earned enough credit for a page of a recursive listing? */
     } action;
     /* Where a new listing gets its keys. */
     enum import_source { FROM_STORE, FROM_PAGE, FROM_BOUGHT_PAGE, FROM_TREE_PAGE, FROM_RENEWAL } source;
-    /* A lookup may use the directory's cached first page, and fetch the first page of the name itself. */
+    /* The lookup may use the parent's cached first page of entries. If the name is a directory, the lookup may also
+     * fetch that directory's first page. */
     bool by_preview;
     /* The cost of the plan. */
     struct import_account account; /* the account after the charge */

@@ -3,11 +3,15 @@
  * Receives the requests of one network loop, runs the reads, and passes the changes to the applier. A request is in one
  * place at a time:
  *
- *      arrived --pass--> [read lock] --> uncertain --> waiting for `released` --> answered
- *          ^   \                    \--> with the apply thread --> uncertain ----------> answered
+ *      arrived --group--> [read lock] --> uncertain --> waiting --> answered
+ *          ^   \                     \--> with the apply thread --> uncertain --> answered
  *          |    \--> file thread (rows from disk) --.
  *          |-----------------------------------------'------ with the apply thread: rows left memory: again
  *          '--> thread ufs (names of an under file system) --> again
+ *
+ * The requests that have arrived run in groups, each under one read lock. A response is *uncertain* until this master
+ * is sure that it still leads. A read's response is then *waiting* until the changes that it has seen are safe to
+ * acknowledge.
  */
 #include "master/net/master_net.h"
 
@@ -43,7 +47,8 @@
 #define ROUNDS_MAX    16   /* a request that needs rows from the database's memory this often moves to a file thread */
 #define REQUESTED_MAX 4096 /* the most names that one request looks up in stores: a path has no more */
 
-/* The least pause before the retry of a request that waits for a delegation, or renews a session that was silent. */
+/* The least pause before the retry of a request that waits for a delegation, or renews a session that had stopped
+ * renewing its leases. */
 #define AGAIN_MIN_NS (NS_PER_MS / 2)
 #define AGAIN_MAX_NS (100 * NS_PER_MS)
 

@@ -30,7 +30,7 @@
  * changes. */
 struct held_responses {
     struct list requests;
-    uint64_t news; /* the core's counter when these responses were last released */
+    uint64_t news; /* the counter of write-back events when these responses were last released */
 };
 
 struct master_net {
@@ -51,7 +51,8 @@ struct master_net {
     struct loop_timer leader_waiters_timer; /* expires for the oldest delayed query */
     struct list uncertain;                  /* responses that need a confirmation of the leadership, by executed_ns */
     struct held_responses idle;             /* long polls that wait until core.writeback_news changes */
-    /* Long polls with awaits_counters, which wait until core.slot_news changes. */
+    /* Write-back's long polls that wait only for a change of their attachment's counters, which core.slot_news
+     * signals. */
     struct held_responses idle_polls[MASTER_NEWS_SLOTS];
     uint64_t counter_news; /* core.counter_news when idle_polls were last checked */
     uint32_t held_count;   /* the number of responses in `idle` and `idle_polls` */
@@ -73,7 +74,9 @@ struct net_request {
     struct list link; /* link in the list `arrived`, `waiting` or `spare` */
     struct io_op fetch;
     uint64_t received_ns, view;
-    uint64_t holder, held_stamp; /* set only for a session's renewal */
+    /* For the response to a session's renewal: the id of the session's stream of lease notices, and the stamp of the
+     * leader's last query for the directories that a mount's kernel still references. */
+    uint64_t holder, held_stamp;
     struct hops hops;
     uint8_t op;           /* enum master_op */
     uint8_t rounds;       /* how often the request's rows came from the database's memory */
@@ -89,8 +92,8 @@ struct net_request {
     struct master_import_wait wait;
     struct meta_changes changes; /* the result of MSG compare */
     uint32_t requested;          /* how often the request has waited for an import */
-    struct buf name;             /* the name of an object that has been replaced */
-    int outcome;                 /* the outcome of the current attempt */
+    struct buf name;             /* the name to import again, after a worker has found its object changed */
+    int outcome;                 /* the request's next stage (EXECUTE, FETCH and so on), or its result: 0 or an error */
 };
 
 #define COUNT(n, name, by)                                                                                             \
@@ -151,8 +154,10 @@ struct master_peer;
 /* The state that the connections of all loops share. Any thread. */
 struct master_peers {
     pthread_mutex_t lock;
-    struct list strangers;                        /* connections that a closed cluster would refuse */
-    _Atomic uint64_t reached[META_REACHED_SLOTS]; /* see struct meta_rights */
+    struct list strangers; /* connections that a closed cluster would refuse */
+    /* Remembers the hard-linked files that a client has reached by a name inside the subtree to which its key is
+     * limited. */
+    _Atomic uint64_t reached[META_REACHED_SLOTS];
 };
 
 void master_peers_init(struct master_peers *all); /* *all must be zeroed */

@@ -21,11 +21,11 @@ enum { MASTER_SWEEP_QUEUES = 2 };
 
 /* The leader's time budget for the workers' checks of their blocks. A zeroed struct is unused. */
 struct master_sweeps {
-    uint64_t free_ns[MASTER_SWEEP_QUEUES]; /* all time before this is reserved */
+    uint64_t free_ns[MASTER_SWEEP_QUEUES]; /* for each queue: when the leader's unreserved time begins */
     uint64_t check_ns;                     /* the recent duration of a blocks_check */
 };
 
-/* The reservations of one worker. */
+/* The times and amounts that one worker has reserved for checking its blocks with the leader. */
 struct master_sweeps_place {
     uint64_t due_ns[MASTER_SWEEP_QUEUES];
     uint32_t pages[MASTER_SWEEP_QUEUES]; /* the pages of blocks reserved in each queue; 0: none */

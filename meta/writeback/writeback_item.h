@@ -1,8 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The types and functions that the files of write-back share: the upload queue, its rows, and the flags of queued
- * inodes. An *item* is a queued inode. A *step* is one request of a worker to the store for an item. Each file calls
- * only those on the lines below it:
+ * inodes. The comments of write-back use these words:
+ *
+ *      item             a queued inode
+ *      step             one request of a worker to the store for an item
+ *      visit            a planner examines an item that is due, and takes its next action
+ *      intent           a change of the item's name that the store has to make first (task/writeback_first.c)
+ *      obsolete object  a former object of the item, which write-back has yet to overwrite or delete
+ *      staging key      a hidden key that holds an item's object for a while (writeback_staging.c)
+ *
+ * Each file calls only those on the lines below it:
  *
  *    the planners, which choose the next request: ledger/ for mode fs, and rw/ for --rw
  *    in task/:
@@ -18,7 +26,7 @@
  *      writeback_finalize.c which content is finished
  *      writeback_names.c    refuses names that the store cannot hold
  *      writeback_hold.c     an upload sends one state of its file
- *      writeback_hooks.c    writeback.h                 writeback_fsck.c    the checks of cv fsck
+ *      writeback_hooks.c    the hooks of writeback.h    writeback_fsck.c    the checks of cv fsck
  *      writeback_inbox.c    operations notify the ledger
  *      writeback_record.c   headers that the store has not got yet
  *      writeback_item.c     a queued inode with its keys
@@ -39,18 +47,19 @@
 /* The rows that one scan reads. This is generous, since the database still has the rows that were removed lately. */
 #define WRITEBACK_SCAN_PAGE 1024u
 
-/* Keys of the table writeback: 'm', attachment be32, keyspace u8, a be64, b be64. Each comment gives a and b, then the value. */
+/* Keys of the table writeback: 'm', attachment be32, keyspace u8, a be64, b be64. The comment of a keyspace says what a
+ * and b are, and then what the row holds. */
 enum writeback_keyspace {
-    KEYSPACE_ITEM,    /* 0, inode: the writeback row of a queued inode */
-    KEYSPACE_DUE,     /* writeback_due_ns, inode: the upload queue, sorted by due time */
-    KEYSPACE_MOVE,    /* 0, inode of a renamed directory: the last of its names that is queued */
-    KEYSPACE_CLAIM,   /* two hashes of a key: the inode that has reserved (claimed) that key */
-    KEYSPACE_BLOCKER, /* start time, inode of a large upload: its failed attempts */
+    KEYSPACE_ITEM,    /* key (0, inode): the writeback row of a queued inode */
+    KEYSPACE_DUE,     /* key (writeback_due_ns, inode): the upload queue, sorted by due time */
+    KEYSPACE_MOVE,    /* key (0, inode of a renamed directory): the name of its last queued child */
+    KEYSPACE_CLAIM,   /* key (two hashes of an object's key): the inode that has reserved that object key */
+    KEYSPACE_BLOCKER, /* key (start time, inode of a large upload): the number of its failed attempts */
     /* KEYSPACE_BELOW and KEYSPACE_TARGET exist only with writeback_goes_first(). Their rows have *path keys*: a be32
      * hash for each directory above the store's key precedes a and b. */
     KEYSPACE_BELOW,       /* a copy of KEYSPACE_CLAIM with path keys, for searches by directory */
-    KEYSPACE_TARGET,      /* two hashes of a key: the inode whose INTENT_MOVE leads there */
-    KEYSPACE_STAGED = 12, /* 0, inode: an unpublished file that may have written blocks. In all modes */
+    KEYSPACE_TARGET,      /* key (two hashes of an object's key): the inode that is being moved there */
+    KEYSPACE_STAGED = 12, /* key (0, inode): an unpublished file that may have written blocks. In all modes */
     /* These keyspaces exist only in mode fs below feature level 13. ledger_convert.c deletes their rows. */
     KEYSPACE_INDEX,
     KEYSPACE_MEMBER = 16,
@@ -59,12 +68,12 @@ enum writeback_keyspace {
     KEYSPACE_PAST,
     KEYSPACE_DOUBT,
     /* These keyspaces exist only with writeback_has_ledger(). */
-    KEYSPACE_INBOX = 32, /* unrecorded_ns, inode: a change that has no entry yet */
-    KEYSPACE_KEY,        /* two hashes of a key: the key's row, a struct meta_ledger_key */
-    KEYSPACE_ENTRY,      /* inode, number: a row ledger_entry */
+    KEYSPACE_INBOX = 32, /* key (unrecorded_ns, inode): a change that has no ledger entry yet */
+    KEYSPACE_KEY,        /* key (two hashes of an object's key): a struct meta_ledger_key */
+    KEYSPACE_ENTRY,      /* key (inode, number of the entry): a struct meta_ledger_entry */
     KEYSPACE_ORDER,      /* the entries by rank and directory: ledger/ledger_rows.c */
     KEYSPACE_ENTRY_DUE,  /* the queue of the entries that are not writes */
-    KEYSPACE_COUNTS,     /* 0, 0: the row ledger_counts */
+    KEYSPACE_COUNTS,     /* key (0, 0): the ledger's counts, a row ledger_counts */
 };
 #define WRITEBACK_ATTACHMENT_PREFIX 5u
 #define WRITEBACK_KEYSPACE_PREFIX   6u
@@ -82,21 +91,23 @@ enum writeback_mark {
     MARK_OVERWRITE = 256,     /* the user has run cv sync retry --overwrite */
     MARK_TOO_DEEP = 512,      /* a directory that keeps its key, since a key below it is too long to record */
     MARK_FULL = 1 << 24,      /* The cache is full, so the file's writer waits for its upload: writeback_space.c */
-    MARK_SPILLS = 1 << 25,    /* the file has outgrown the cache (MARK_FULL) since it was opened */
+    MARK_SPILLS = 1 << 25,    /* a full cache has forced its upload (MARK_FULL) since the file was opened */
     MARK_FAILED = 1 << 26,    /* a write to the file failed */
     MARK_HELD = 1 << 27,      /* writers must not change what the running upload reads: writeback_hold.c */
     MARK_TRUNCATED = 1 << 16, /* a handle has emptied the file, and may still be writing */
     /* These marks are used only with writeback_goes_first(). */
     MARK_INTENT = 1024,             /* the inode's writeback row has an intent */
-    MARK_DOUBTED = 8192,            /* an intent was withdrawn: the store is to be listed again */
+    MARK_DOUBTED = 8192,            /* an intent was cancelled, so the store must be listed again */
     MARK_CONFLICT_REPORTED = 32768, /* a close or fsync has failed with the row's conflict: rw_conflict.c */
     MARK_UNFINALIZED = 1 << 30, /* the file's content has changed since it was last finalized: writeback_finalize.c */
     /* These marks are used in all modes. */
-    MARK_SAME = 2048,       /* the inode's step writes the same data and attributes that its object has */
-    MARK_TWIN = 4096,       /* the inode's obsolete object equals its object, unless a failed delete has taken effect */
-    MARK_EMPTIED = 16384,   /* a bucket may show this directory only through keys that are being deleted */
-    MARK_CHANGES = 1 << 17, /* MARK_CHANGE_BITS are valid */
-    MARK_CHANGE_BITS = 63 << 18, /* enum writeback_change: all that was set since the inode was queued */
+    MARK_SAME = 2048, /* the inode's step writes the same data and attributes that its object has */
+    /* The obsolete object is an identical copy of the inode's object, unless a deletion that seemed to fail has removed
+     * it. */
+    MARK_TWIN = 4096,
+    MARK_EMPTIED = 16384,        /* a bucket may show this directory only through keys that are being deleted */
+    MARK_CHANGES = 1 << 17,      /* MARK_CHANGE_BITS are valid; otherwise all attributes count as changed */
+    MARK_CHANGE_BITS = 63 << 18, /* the attributes set since the inode was queued (enum writeback_change) */
 };
 #define MARK_CHANGES_SHIFT 18
 #define MARK_DESCRIBED     (1u << 31) /* the inode's object record (wire/objects.h) has changed since it was queued */
@@ -196,7 +207,8 @@ uint64_t writeback_silence_ns(const struct writeback_item *t);
 bool writeback_is_overdue(const struct writeback_item *t);
 bool writeback_handles_unknown(const struct writeback_item *t);
 bool writeback_is_read(const struct run *u, const struct meta_inode *i);
-/* Like writeback_is_read(), but a silent session also counts as a reader. */
+/* Can somebody still read the object of this inode without a name? Unlike in writeback_is_read(), a silent session
+ * counts as a reader. */
 bool writeback_may_be_read(const struct run *u, const struct meta_inode *i);
 bool writeback_is_staged(struct writeback_item *t);
 /* Can the item be uploaded to its staging key now? Its object would become its obsolete object. */
@@ -383,10 +395,12 @@ void writeback_unclaim(struct run *u, const struct meta_inode *i, struct text ke
 /* Read and put the inode that is moving to this key (KEYSPACE_TARGET). Inode 0 means no row. */
 int writeback_target_read(struct run *u, uint32_t attachment, struct text key, uint64_t *ret);
 void writeback_target_put(struct run *u, uint32_t attachment, struct text key, uint64_t inode);
-/* Call each() for the inodes in the rows of a keyspace with path keys below this directory's key, until it returns something else than 0. */
+/* Calls each() for the inodes that KEYSPACE_BELOW or KEYSPACE_TARGET has below this directory's key. Stops when each()
+ * returns something other than 0. */
 int writeback_each_below(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct text key,
                          int (*each)(void *arg, uint64_t inode), void *arg);
-/* Does a keyspace with path keys have a row below this directory's key, at any depth? 1 or 0. *ret (may be NULL): the first one's inode. */
+/* Does KEYSPACE_BELOW or KEYSPACE_TARGET have a row below this directory's key, at any depth? Returns 1 or 0. *ret (may
+ * be NULL) gets the inode of the first row. */
 int writeback_any_below(struct run *u, uint32_t attachment, enum writeback_keyspace keyspace, struct text key,
                         uint64_t *ret);
 /* Returns the slot with the time (the daemon's clock_ns()) at which a step last changed this key. Keys with a similar
@@ -471,6 +485,6 @@ void writeback_intent_begin(struct writeback_item *t);  /* the item's row alread
 void writeback_intent_fulfil(struct writeback_item *t); /* the name changes in the same request */
 void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *partner);
 /* Has the store done all that the item's intent requires? This does not check below a directory. Neither this function
- * nor the next writes a row. */
+ * nor writeback_intent_needs_staging() writes a row. */
 bool writeback_intent_is_met(struct writeback_item *t);
 bool writeback_intent_needs_staging(struct writeback_item *t);

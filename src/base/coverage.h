@@ -12,9 +12,10 @@
 struct coverage {
     _Atomic uint64_t cells[COVERAGE_CELLS / 64];
     _Atomic uint64_t first, bytes; /* the offset and length of the longest range that was read without a gap */
-    _Atomic uint64_t total;        /* bytes of all cells that count as read */
+    _Atomic uint64_t total;        /* the estimate of how many of the file's bytes were read */
     _Atomic bool closed_gap;       /* a read has ended right before a cell that was read earlier */
 };
 
-/* Records that [offset, end) of a file of this size was read. Returns whether that has added a cell. */
+/* Records that [offset, end) of a file of this size was read. Returns whether one more of the file's sampled regions
+ * (cells) now counts as read. */
 bool coverage_add(struct coverage *c, uint64_t size, uint64_t offset, uint64_t end);

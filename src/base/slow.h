@@ -23,11 +23,12 @@ struct hops {
     uint64_t ns[HOP_COUNT];
 };
 
-/* Adds the time since the last call to this stage. */
+/* Adds the time since the last call to this stage. It adds nothing if now_ns is older than that call. This can happen,
+ * because an event loop reads the clock only once an iteration. */
 static inline void hops_note(struct hops *h, enum hop hop, uint64_t now_ns)
 {
     if (now_ns <= h->last_ns)
-        return; /* the caller's time can be old, because an event loop reads the clock once an iteration */
+        return;
     h->ns[hop] += now_ns - h->last_ns;
     h->last_ns = now_ns;
 }
@@ -40,9 +41,9 @@ static inline void hops_note(struct hops *h, enum hop hop, uint64_t now_ns)
 /* The caller and the target of an operation. Zero and empty mean "unknown". */
 struct slow_subject {
     uint64_t inode;
-    char name[256]; /* the target's name below `inode` */
+    char name[256]; /* the name of the operation's target in the directory `inode` */
     char program[SLOW_PROGRAM_SIZE];
-    uint64_t user; /* the uid + 1 */
+    uint64_t user; /* the caller's uid plus 1, so that 0 means unknown */
     uint64_t worker;
     bool queried_store;
 };

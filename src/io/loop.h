@@ -70,7 +70,8 @@ int loop_run(struct loop *loop);
 int loop_start(struct loop *loop);
 int loop_join(struct loop *loop);
 
-/* Makes loop_run() end (see "Stopping" above). Any thread may call this, any number of times. */
+/* Makes loop_run() end once the operations in flight are cancelled. New ones fail with -CV_STOPPING. Any thread may
+ * call this, any number of times. */
 void loop_stop(struct loop *loop);
 
 /* Return the backend in use: "uring" or "epoll"; LOOP_URING or LOOP_EPOLL, never LOOP_AUTO. Any thread. */
@@ -125,8 +126,8 @@ int loop_call(struct loop *loop, int (*fn)(void *arg), void *arg);
 void loop_help_begin(void);
 void loop_help(void);
 
-/* Call this on a loop. If the thread is only running the loop's work in loop_help(), defers the job until that thread
- * has left the loop, and returns true. */
+/* Call this from a loop's callback. If the callback runs on another thread, which does the loop's work in loop_help(),
+ * this defers the job until that thread has left the loop, and returns true. */
 bool loop_help_defer(struct loop_job *job);
 
 /* ---- hooks: they run once at the end of an iteration ---- */
@@ -193,7 +194,7 @@ struct io_op {
     int fd, result;
     uint8_t kind, state;
     bool cancelled;
-    uint32_t arg; /* events, or the flags of a message */
+    uint32_t arg; /* a poll's events, a message's flags, or with epoll whether a connect has begun */
     union {
         struct {
             void *p; /* buffer, iovec, msghdr, address or argument */
@@ -260,8 +261,8 @@ void io_work(struct loop *loop, struct io_op *op, int (*work)(void *arg), void *
 /* Closes a socket, or any descriptor that an op has used. No op on it may be in flight. fd may be -1. Returns -1. */
 int loop_close(struct loop *loop, int fd);
 
-/* Like net_socket(), for a socket that this loop will use. */
 struct net_address;
+/* Like net_socket(), for a socket that this loop will use. */
 int loop_socket(struct loop *loop, const struct net_address *address, int *ret);
 
 /* Watches the readiness of a descriptor that belongs to a library (libcurl's multi interface), level-triggered: ready()

@@ -20,14 +20,15 @@ struct job_run;
 
 struct job_item {
     uint32_t path_number; /* the index in the job's list of paths */
-    const char *listed;   /* the end of `path`, from the path that the user gave on */
+    const char *listed;   /* the suffix of `path` that begins with the path that the user gave */
     const char *below;    /* the part of `path` below the path that the user gave; may be "" */
     uint64_t inode;
-    bool in_catalog; /* job_layouts_find() may have the file's layout */
-    bool is_file;    /* the item counts in the total of files */
-    uint64_t bytes;  /* the item's bytes in the job's total; after job_run_add() only job_run_resize() changes it */
-    uint32_t parts;  /* the number of calls of steps->part(); set by steps->begin() */
-    void *data;      /* private data of the job's steps; freed with free() */
+    /* The file is loaded from a read-only tree, so job_layouts_find() may get its layout from a catalog. */
+    bool in_catalog;
+    bool is_file;   /* the item counts in the total of files */
+    uint64_t bytes; /* the item's bytes in the job's total; after job_run_add() only job_run_resize() changes it */
+    uint32_t parts; /* the number of calls of steps->part(); set by steps->begin() */
+    void *data;     /* private data of the job's steps; freed with free() */
 
     /* The fields below are private to job_run.c. */
     struct list link, queue;
@@ -68,8 +69,8 @@ struct job_run_options {
 /* Starts a pass. *ret is set before the first step runs. Errors: -ENOMEM; -EAGAIN no thread. */
 int job_run_start(const struct job_run_options *o, struct job_run **ret);
 
-/* Cancels the running steps. The cursor does not pass their items. error < 0: the whole pass has failed, and `why` is
- * the reason. */
+/* Cancels the running steps. The job's position for resuming (its cursor) stays before their items. error < 0: the
+ * whole pass has failed, and `why` is the reason. */
 void job_run_stop(struct job_run *run, int error, const char *why);
 
 /* Stops the run, waits for its threads and frees it. Do not call it from a step. */
@@ -96,8 +97,8 @@ uint32_t job_run_view(struct job_run *run, struct job_run_view *ret, struct buf 
 
 /* --- for steps ------------------------------------------------------------------------------------------------------------------ */
 
-/* Allocates an item whose path is top, listed and below, joined by '/'. NULL: no memory, which job_run_add()
- * reports. */
+/* Allocates an item whose path joins the arguments `top`, `listed` and `below` with '/'. NULL: no memory, which
+ * job_run_add() reports. */
 struct job_item *job_item_new(uint32_t path_number, const char *top, const char *listed, const char *below);
 
 /* Adds an item to the pass. Waits while too many items lie beyond the cursor. An item with an error ends at once.
@@ -107,7 +108,8 @@ int job_run_add(struct job_run *run, struct job_item *item);
 /* Waits until all items that were added have ended. Errors: -ECANCELED. */
 int job_run_wait_idle(struct job_run *run);
 
-/* The same, and makes the totals final. walk() calls this after its last item. Errors: -ECANCELED. */
+/* Waits until all added items have ended, and marks the job's totals as final. walk() calls this after its last item.
+ * Errors: -ECANCELED. */
 int job_run_drain(struct job_run *run);
 
 void job_run_resize(struct job_run *run, struct job_item *item, uint64_t bytes);

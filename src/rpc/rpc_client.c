@@ -104,7 +104,9 @@ static void close_if_idle(struct rpc_client *c)
 {
     const uint64_t now = loop_now(c->loop);
     if (c->options.is_needed && c->options.is_needed(c->options.user))
-        return release_descriptor(c); /* leave the budget, or such connections could block all others */
+        /* A needed connection stays open, but no longer counts against the descriptors' budget, or such connections
+         * could block all others. */
+        return release_descriptor(c);
     if (!list_empty(&c->sent) || now < c->last_contact_ns + descriptors_idle_ns(idle_space()))
         return loop_timer_start(c->loop, &c->timer, now + descriptors_idle_ns(0));
     c->state = CLIENT_CLOSING_IDLE;
@@ -199,8 +201,9 @@ static uint64_t request_id(const struct rpc_client *c, uint32_t place)
     return (uint64_t)c->places[place].generation << 32 | place;
 }
 
-/* Abandons a sent call: notifies the server, or keeps the table entry for options.late(). Once the entry is freed, a
- * response that is under way is dropped, because the entry's generation has changed. */
+/* Gives up a call that was sent. Tells the server to cancel it, or keeps its entry in the table of calls so that
+ * options.late() gets the response. A response to a freed entry is dropped, because its request id no longer
+ * matches. */
 static void abandon_place(struct rpc_call *call)
 {
     struct rpc_client *c = call->client;
@@ -571,7 +574,8 @@ static uint8_t *on_place(struct rpc_conn *conn, const struct frame_header *heade
         return NULL;
     call->pinned->call = call;
     *ret = &call->pinned->release;
-    rdma_slot_give_back(take(c->places[i].slot)); /* the server has chosen TCP; a cancellation would drop this frame */
+    /* The server has responded by TCP, so free the RDMA slot now; a cancellation would drop this frame. */
+    rdma_slot_give_back(take(c->places[i].slot));
     return call->pinned->into;
 }
 
@@ -626,7 +630,9 @@ static void attempt_failed(struct rpc_client *c, int error)
     bool refused = error == -CV_WRONG_CLUSTER || error == -CV_WRONG_INCARNATION || rpc_hello_is_refusal(error);
     fail_all(c, &c->waiting, refused ? error : -CV_UNREACHABLE);
     fail_all(c, &c->sent, -CV_CLOSED);
-    free_when_quiet(c); /* last, because the callbacks above may have made calls, which fail in separate jobs */
+    /* Check last whether a closing client can be freed. The callbacks of the failed calls may have started new calls,
+     * which fail in later loop jobs and still need the client. */
+    free_when_quiet(c);
 }
 
 static void on_closed(struct rpc_conn *conn, int reason, void *user)

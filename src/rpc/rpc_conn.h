@@ -53,7 +53,8 @@ struct rpc_conn_ops {
     void (*drained)(struct rpc_conn *c, void *user);
 
     /* Called before the data of a large frame arrives. Returns the memory that receives the data, or NULL for a buffer
-     * of the connection. The connection uses that memory until it runs *ret, which is before frame(). May be NULL. */
+     * of the connection. The connection uses that memory until it calls the release callback *ret, which it does before
+     * frame(). May be NULL. */
     uint8_t *(*place)(struct rpc_conn *c, const struct frame_header *header, void *user, struct rpc_release **ret);
 };
 
@@ -98,8 +99,9 @@ void rpc_conn_set_ops(struct rpc_conn *c, const struct rpc_conn_ops *ops, void *
  * (rpc_handshake.h). */
 struct rpc_guard {
     void (*frame)(struct rpc_guard *g, const struct rpc_frame *f);
-    void (*secured)(struct rpc_guard *g, const uint8_t *binding); /* TLS is up: see rpc_tls_binding() */
-    void (*end)(struct rpc_guard *g, int reason);                 /* runs after the owner's closed() */
+    /* Called after the TLS handshake, with the channel binding (rpc_tls_binding()). */
+    void (*secured)(struct rpc_guard *g, const uint8_t *binding);
+    void (*end)(struct rpc_guard *g, int reason); /* runs after the owner's closed() */
 };
 
 /* Installs a guard. It gets all frames until its frame() hands one to the owner with rpc_conn_pass(). */
@@ -107,10 +109,10 @@ void rpc_conn_set_guard(struct rpc_conn *c, struct rpc_guard *g);
 struct rpc_guard *rpc_conn_guard(const struct rpc_conn *c);
 void rpc_conn_pass(struct rpc_conn *c, const struct rpc_frame *f);
 
+struct ssl_st;
 /* Starts TLS. Call it from the guard's frame(). What is queued already is sent in clear, and everything after it is
  * encrypted. Nothing may be sent until secured(). Takes ownership of the session. Errors: -CV_BAD_MESSAGE the other end
  * has sent further bytes in clear; -ENOMEM. */
-struct ssl_st;
 int rpc_conn_start_tls(struct rpc_conn *c, struct ssl_st *session);
 
 /* Returns the peer as text: its address, or for unix sockets "unix:pid". */
@@ -122,7 +124,8 @@ bool rpc_conn_has_tls(const struct rpc_conn *c);
 
 /* Returns the credentials of a unix socket's peer. Errors: -ENOTSUP. */
 int rpc_conn_credentials(const struct rpc_conn *c, struct net_credentials *ret);
-int rpc_conn_groups(const struct rpc_conn *c, gid_t *groups, unsigned limit); /* as net_groups() */
+/* Gets the supplementary groups of a unix socket's peer, and returns how many. Errors: those of net_groups(). */
+int rpc_conn_groups(const struct rpc_conn *c, gid_t *groups, unsigned limit);
 
 /* Returns the bytes that were received and not yet given to frame(). */
 uint32_t rpc_conn_unread(const struct rpc_conn *c);

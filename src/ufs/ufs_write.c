@@ -21,7 +21,8 @@ static const struct probe_step {
     unsigned tests; /* the condition that this step tests; the store enforces it only if it refuses the step */
     const struct ufs_identity *expect;
 } steps[] = {
-    /* The delete comes first, because credentials that may not delete would leave the object behind. */
+    /* Test the right to delete before writing the test object. Credentials that may write but not delete would leave
+     * that object behind. */
     {UFS_WRITE_DELETE},
     {UFS_WRITE_PUT},
     {UFS_WRITE_PUT, UFS_ENFORCES_PUT | UFS_ENFORCES_CREATE, &ufs_absent},
@@ -35,7 +36,7 @@ struct probe {
     unsigned at, enforced;
     int result;
     bool cancelled, cleans;
-    bool written;  /* the store may have the object */
+    bool written;  /* the probe's test object may exist in the store */
     bool in_doubt; /* the store may still execute a PUT, even after our DELETE */
     char key[sizeof(UFS_HIDDEN) + 32];
     /* The fields below are for the test of whether a multipart upload enforces its condition. */

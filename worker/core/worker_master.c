@@ -49,7 +49,9 @@ struct worker_master {
     struct loop *loop;
     struct rpc_leader *leader;
     bool open;
-    bool cloned, foreign, host_noted; /* see worker_clone.h */
+    /* The worker is a copy of another worker; its disks last served on another host; this process has tried to record
+     * its host's name on disk. */
+    bool cloned, foreign, host_noted;
     enum state state;
     uint32_t pause_ms;       /* pause before the next attempt to register with the leader */
     int last_error;          /* the error that was logged last */
@@ -66,8 +68,8 @@ struct worker_master {
     struct io_op drop_op;
     struct drops *drops;
     uint64_t dropped;
-    /* `lot` rises at each registration, and drop_lot is its value for the running batch. So a batch from an earlier
-     * leader does not count. */
+    /* `lot` counts the registrations with a leader, and drop_lot is its value when the running batch of removals began.
+     * If they differ, the batch came from an earlier leader and does not count. */
     uint32_t drop_lot, lot;
 
     void (*stopped)(void *arg);

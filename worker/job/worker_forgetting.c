@@ -55,7 +55,7 @@ struct worker_forgetting {
     /* Only this module's thread uses the following fields. */
     struct curvine *cv;
     struct position at;
-    unsigned round_pages; /* at most ROUND_PAGES */
+    unsigned round_pages; /* how many pages a round may scan; halved after a slow round */
     /* How long this pass has taken, and how many files the leader has forgotten or recalled in it. */
     uint64_t pass_ns, pass_files;
 };
@@ -69,7 +69,7 @@ struct round {
     struct worker_forgetting *f;
     struct position at;
     uint64_t period;    /* the leader's period at the round's first page */
-    struct buf offered; /* rec_file_name */
+    struct buf offered; /* the files that the leader offers to forget (rec_file_name) */
     struct buf files;   /* struct file: the offered files, sorted by inode */
     uint32_t count;
     unsigned pages;
@@ -165,8 +165,8 @@ static int mark_cached_at(struct round *n, uint64_t worker)
     return 0;
 }
 
-/* Mark the offered files that some worker has blocks of. A worker that is down may come back with its blocks. Errors:
- * -CV_NO_WORKER one is down, and not yet out. */
+/* Of the files that the leader could forget, mark those that some worker has blocks of. Errors: -CV_NO_WORKER a worker
+ * is down but still in the placement, so it may come back with its blocks. */
 static int mark_cached(struct round *n)
 {
     struct cluster_map map cleanup(cluster_map_fini) = {0};
@@ -182,7 +182,7 @@ static int mark_cached(struct round *n)
 /* ---- forgetting ---- */
 
 struct list_of_files {
-    struct buf files; /* rec_file_name */
+    struct buf files; /* `count` encoded rec_file_name */
     uint32_t count;
 };
 

@@ -17,13 +17,13 @@ struct worker_held {
 
 enum worker_verdict {
     HELD_CONTENT, /* the held version has the bytes, even if later grants have not reached this worker */
-    HELD_BASE,    /* the block was granted and never written */
-    HELD_NEWER,   /* the request is outdated */
-    HELD_LESS,    /* written bytes are missing */
+    HELD_BASE,    /* the worker has no written data, and needs none: the block was granted but never written */
+    HELD_NEWER,   /* the request is outdated: the worker has a newer version or epoch, or this version as clean data */
+    HELD_LESS,    /* the worker lacks written bytes that the request needs */
 };
 
-/* Returns whether the replicas must have written data: each has acknowledged the bytes after the base, and the writes
- * under min_epoch. */
+/* Returns whether each replica must have written data of the block. That is so if the block is longer than its content
+ * in the store (the base), or is not empty and has acknowledged writes under min_epoch. */
 static inline bool worker_was_written(const struct rec_block *b)
 {
     return b->valid_length > b->base_length || (b->min_epoch && b->valid_length);

@@ -71,7 +71,7 @@ struct volume {
     char reason[200]; /* why the volume has failed, or cannot leave */
 
     _Atomic enum tier tier;
-    _Atomic uint64_t size;          /* the size that worker.dirs gives */
+    _Atomic uint64_t size;          /* the volume's capacity in bytes, as set in worker.dirs */
     _Atomic uint64_t full_until_ns; /* a write has found no space, so new blocks go elsewhere until this time */
     _Atomic bool abandoned;         /* the volume is leaving, and its clean data no longer counts */
     /* The volume is leaving and empty, so it takes no written data, even as the last resort. */
@@ -84,7 +84,7 @@ struct volume {
     _Atomic uint64_t unsaved_bytes; /* the dirty bytes, without those of scratch space with --evict */
     _Atomic uint64_t fullest_bytes; /* the most unsaved bytes that one attachment has */
     _Atomic uint32_t fullest;
-    _Atomic uint64_t taken_bytes;        /* written or allocated since the start */
+    _Atomic uint64_t taken_bytes;        /* bytes written or allocated in this volume since the start */
     _Atomic uint64_t unevictable_offset; /* this plus taken_bytes estimates the bytes that cannot be evicted */
     _Atomic bool counted;                /* the maintenance has computed the byte counts above */
 
@@ -109,7 +109,8 @@ struct volume {
     /* The following fields belong to volume_trim.c. */
     pthread_mutex_t trim_lock; /* guards the next two fields */
     struct volume_walk trim;
-    /* The attachment that the last trim left above its share; trim.not_before_ns applies to it. */
+    /* The attachment that still exceeded its share of the cache after the last attempt to evict its data (a trim). Its
+     * next trim waits until trim.not_before_ns. */
     uint32_t trim_in_vain;
 
     /* Owned by the service thread. */
@@ -155,7 +156,7 @@ struct worker_volumes {
     _Atomic bool plain;            /* `lone` is the only volume of all, and no move of a block is unfinished in it */
     _Atomic uint32_t missing;      /* failed volumes that may have written data */
     _Atomic uint32_t tiers;        /* the set of tiers in service */
-    _Atomic uint32_t generation;   /* rises when the set changes, which invalidates the cached locations of blocks */
+    _Atomic uint32_t generation;   /* rises when the set of volumes changes, which invalidates the routes */
     _Atomic uint32_t failures;     /* failures of volumes since the start */
     _Atomic bool had_disk;         /* some volume is or was a disk */
     _Atomic bool has_shares;       /* some policy has a cache share */
@@ -163,7 +164,9 @@ struct worker_volumes {
     _Atomic uint64_t promoted, demoted, trimmed, expired;
 
     struct route_shard shards[VOLUME_ROUTE_SHARDS];
-    _Atomic uint32_t copies[VOLUME_COPY_COUNTS]; /* counters for volume_copies_of() */
+    /* Counts the blocks that moves have copied, by inode modulo the array's size. If a count changes during a call that
+     * changes an inode on all volumes, the call is repeated, since it may have missed the moving block. */
+    _Atomic uint32_t copies[VOLUME_COPY_COUNTS];
 
     /* The following fields belong to volume_queue.c and volume_work.c. */
     struct io_queue shared_queue;
@@ -175,10 +178,11 @@ struct worker_volumes {
     pthread_cond_t wake;
     struct volume *home;
     struct buf losses; /* struct volume_loss, by inode */
-    /* The last volume failure whose lost blocks are not all in `losses`; it applies to every inode. */
+    /* The last volume failure whose lost blocks are not all in `losses`; it counts as a possible loss for every
+     * inode. */
     uint32_t lost_all;
     struct buf policies; /* struct volume_policy, by attachment */
-    double fraction;     /* worker_volumes_set_fraction(); 0: not known */
+    double fraction;     /* this worker's share of the cluster's cached blocks; 0: not known */
     uint32_t requested_attachment;
     uint64_t requested_ns;
     struct buf next_dirs;             /* struct worker_dir: what worker_volumes_set_dirs() has left for the thread */
@@ -191,7 +195,7 @@ struct worker_volumes {
     /* Owned by the service thread. */
     pthread_t thread;
     uint32_t next_id, saved_failures, seen_generation;
-    uint64_t sequence, next_boot; /* fields of the inventory file (volume_format.h) */
+    uint64_t sequence, next_boot; /* the inventory file's sequence number; the boot id for writers after a restart */
     bool has_inventory;
 };
 
@@ -250,7 +254,8 @@ bool volume_is_responsive(struct volume *vol);
 
 /* ---- volume_balance.c; the service thread or one of its helpers, vol held, BLOCKING ---- */
 
-/* One step of moving hot data up, cold data down, and written data out of memory. Returns whether there is more to do. */
+/* One step of moving frequently read data to faster volumes, rarely read data to slower ones, and written data out of
+ * memory. Returns whether there is more to do. */
 bool volume_balance(struct volume *vol);
 
 /* One step of emptying a leaving volume. */
@@ -285,7 +290,7 @@ bool volume_move_tidy(struct volume *vol);
 
 /* ---- volume_trim.c; vol held, BLOCKING ---- */
 
-/* One step of enforcing shares and TTLs. */
+/* One step of dropping cached data that exceeds its attachment's share of the cache, or its TTL. */
 void volume_trim(struct volume *vol);
 
 /* ---- volume_each.c ---- */
@@ -301,7 +306,7 @@ struct worker_route {
 
 enum route_access {
     ROUTE_ACCESS_OPEN,
-    ROUTE_ACCESS_NO_WRITERS, /* a written block is being copied */
+    ROUTE_ACCESS_NO_WRITERS, /* a move is copying the block to another volume, so writers wait but readers do not */
     ROUTE_ACCESS_CLOSED,     /* the block is changing its volume */
     ROUTE_ACCESS_DRAINING,   /* the block must change its volume, so new users wait until the last one has gone */
 };

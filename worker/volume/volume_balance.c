@@ -40,7 +40,9 @@ struct page {
     struct block_cursor after;
     int max;
     bool written_too; /* look up the use of written blocks too */
-    bool leaving;     /* look up the use of all blocks, and whether they have left */
+    /* The caller moves blocks off this volume. The listing then marks the blocks that have moved already. It looks up
+     * the usage of all others, except for the clean blocks of an abandoned volume. */
+    bool leaving;
     struct seen blocks[PAGE];
 };
 
@@ -241,7 +243,7 @@ static void consider_rescue(struct batch *batch, const struct seen *seen)
 }
 
 /* Move misplaced written data from memory to a disk. Written data is misplaced if the worker had no disk, or if its
- * scratch space no longer names MEM. Returns whether any has moved. */
+ * scratch attachment no longer asks for the tier MEM. Returns whether any has moved. */
 static bool rescue(struct volume *vol)
 {
     struct batch batch = {.from = vol};

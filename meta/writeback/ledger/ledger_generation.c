@@ -2,30 +2,34 @@
 /*
  * Closes and reopens the ledger's generations. A *cutoff* closes the open generation, so that a busy job cannot keep
  * replacing entries before they are uploaded (G1). If the closed entries cannot finish, G2 reopens them. Nothing
- * replaces a closed entry, and its file stays in the cache even if a program removes it.
+ * replaces a closed entry, and its file stays in the cache even if a program removes it. A closed entry is *outdated*
+ * if its key also has an open entry.
  *
- * - G1. The leader wants to close the generation when an entry has waited for a second, or for a flush. It also wants to when an unsent
- *   file is removed that is large or older than a second. It closes the generation only if no entry is outdated, each rename has ended or
- *   failed, and it is quiet (W6). After 5 s, it no longer waits for a pause in removals. So the cache holds at most one earlier state. Up
- *   to 16 generations can be closed. A closed log keeps its delay. Its next append moves it to the open generation, unless a closed marker
- *   has it in its scope.
- * - G2. Closed generations can get stuck: each closed write has failed, is waiting or is sparse. If a closed entry is then outdated or a
- *   rename, the leader *reopens* all generations. It also does so when 16 are stuck. It drops all outdated entries, because dropping only
- *   the failed one would release its marker. The closed deletion of a marker also waits for this if the marker is back in the same
- *   directory.
- * - G3. A flush recalls the delegated directories. It ends the delays that save requests, except those of logs outside its path. Each entry
- *   has the time of the oldest change that its key lacks, and passes that time on when it is replaced or dropped. The flush waits until no
- *   entry is older than its start, except for those that wait for a writer. A file that it waits for may be removed before its generation
- *   is closed.
- *   That deletion then stays, although the key has no object. So by W5, the flush waits for the file's successor.
+ * - G1. The leader wants to close the generation when an entry has waited for a second, or for a flush. It also wants
+ *   to when a program removes an unsent file that is large or older than a second. It closes the generation only if no
+ *   entry is outdated, each rename has ended or failed, and changes have paused (W6 of ledger_wait.c). After 5 s, it no
+ *   longer waits for a pause in removals. So the cache holds at most one earlier state. Up to 16 generations can be
+ *   closed. The closed write of a log is still delayed (ledger_version.c). The next append moves it to the open
+ *   generation, unless the log is in a closed marker's scope.
+ * - G2. Closed generations can get stuck: each closed write has failed, is waiting or is sparse. If a closed entry is
+ *   then outdated or a rename, the leader *reopens* all generations. It also does so when 16 are stuck. It drops all
+ *   outdated entries, because dropping only the failed one would let its marker be uploaded without the data. The
+ *   closed deletion of a marker also waits for a reopening if a new marker has its name in the same directory.
+ * - G3. A flush recalls the delegated directories. It ends the delays that save requests, except those of logs outside
+ *   its path. Each entry has the time of the oldest change that its key lacks, and passes that time on when it is
+ *   replaced or dropped. The flush waits until no entry is older than its start, except for those that wait for a
+ *   writer. A file that it waits for may be removed before its generation is closed. The file's deletion then stays,
+ *   although the key has no object. Deletions wait for writes (W5), so the flush waits for whatever replaces the file.
  *
  * So if a job writes faster than its files are uploaded, the bucket skips some checkpoints, but keeps getting newer
  * ones. The removed files of a closed generation count as unsaved until they are uploaded.
  */
 #include "meta/writeback/ledger/ledger_rows.h"
 
-#define PATIENCE_NS (5000 * WRITEBACK_MS) /* a cutoff waits this long for a pause in changes */
-#define REST_SHARE  10 /* after a reopening, the next cutoff waits this many times as long as the reopening took */
+/* The longest wait for a pause in removals before the open generation is closed. */
+#define PATIENCE_NS (5000 * WRITEBACK_MS)
+/* After a reopening, no generation is closed for this many times as long as the reopening took. */
+#define REST_SHARE 10
 
 static uint32_t closed_count(const struct ledger *l)
 {
@@ -44,8 +48,10 @@ static bool may_end_generation(const struct ledger *l)
 }
 
 /*
- * Are the closed generations stuck, so that they must be reopened (rule G2)? A waiting entry counts as idle until the
- * planner checks it again. So the result is false until all entries have been checked since a closed entry last ended.
+ * Must the entries of the closed generations return to the open one (rule G2)? They must if none of their writes is
+ * active, and a closed entry is outdated or a rename, or no further generation can be closed. A write that was waiting
+ * may be able to run once another entry has ended, but only its next check shows that. So the result is false until all
+ * entries have been checked since a closed entry last ended.
  */
 static bool must_reopen(const struct ledger *l)
 {
@@ -61,8 +67,8 @@ static bool must_reopen(const struct ledger *l)
 }
 
 /*
- * Clears the error of a dropped write's file. The error was about a key that the file has left, so its next attempt
- * need not wait.
+ * Call this after dropping a write's entry. If the file has another key by now, this clears its upload error, which was
+ * about the dropped key. So the upload to the new key need not wait for the pause after an error.
  */
 static void forget_failure(struct ledger *l, const struct ledger_entry *dropped)
 {
@@ -75,8 +81,8 @@ static void forget_failure(struct ledger *l, const struct ledger_entry *dropped)
 }
 
 /*
- * Moves a closed entry to the open generation, or drops it if it is outdated. A flush that waited for an outdated entry
- * now waits for its successor (G3).
+ * Moves an entry from a closed generation to the open one. If its key has a newer entry, it is dropped instead, and a
+ * flush that waited for it now waits for that newer entry (rule G3).
  */
 static void reopen_entry(void *ledger, struct ledger_entry *e)
 {

@@ -1,21 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps marker files such as _SUCCESS truthful in the store when their data is truncated or replaced. The rules S5, W7
- * and W8 add to the order of ledger_wait.c. Nothing here changes a row.
+ * Keeps marker files such as _SUCCESS truthful in the store when their data is truncated or replaced. A marker's
+ * *scope* is the key prefix whose files it declares complete. These rules add to those of ledger_wait.c. Nothing here
+ * changes a row.
  *
- * - S5. An entry whose version is no longer intact ends 2 s after its file was emptied. It stays if a marker was written between the lost
- *   version and the truncation. A large version that was not an append ends only once a later marker exists, because it may be a checkpoint
- *   that is being saved again. Neither exception applies to a file with the name of a log. The entry also stays if its key holds another
- *   file's object. A program may empty a file, close it after at most 4 KiB, and open it again to fill it. That entry ends at once, so that
- *   a header does not replace the object. It is sent only for a log, or while a marker has it in its scope.
- * - W7. A marker that the user has removed or renamed away leaves the store before a write that would make it untrue.
- *   For _SUCCESS, that is any write in its scope. For a marker of its own directory, such as .metadata, it is an
- *   overwrite. Any other marker stays, unless its directory was replaced by another of the same name. If a new marker
- *   has replaced the deletion's entry, the write itself sends the request to delete. Before that, the write waits for
- *   the markers that would give the store another whole checkpoint: the old one under its new name, and those in the
- *   directories beside it. It follows their chains of waits, to avoid a deadlock.
- * - W8. _SUCCESS is written after the deletions in its scope. So is a marker whose directory has taken the name of another.
- * As in K5, the deletions that W7 and W8 need wait for no write.
+ * - S5. If a truncation to zero has destroyed the version that a write was to send, the write is dropped 2 s later. It
+ *   is kept in these cases, of which a) and b) do not apply to a file with the name of a log (SPECIAL_LOG):
+ *     a) a marker was written between that version and the truncation, and so may refer to the version;
+ *     b) the version has 4 MiB or more, is no append, and no later marker exists: a job may be saving it again;
+ *     c) the key holds another file's object, or this file's object has yet to move there;
+ *     d) the file is a marker or has left the key, so no later version can stand in (S4 of ledger_version.c).
+ *   NumPy empties a file, closes it after a header of at most 4 KiB, and opens it again to fill it. The write of such a
+ *   header is dropped at once, so that it does not replace the object, unless the file is a log or in a marker's scope.
+ * - W7. A marker that the user has removed or renamed is deleted from the store before a write that would make it
+ *   untrue. Which writes in its scope do that depends on the marker's name:
+ *     _SUCCESS (SPECIAL_MARKS_ALL)     any write
+ *     .metadata (SPECIAL_MARKS_OWN)    an overwrite
+ *     other markers                    an overwrite, if their directory was replaced by another of the same name
+ *   If a new marker has replaced the deletion's entry, the write itself sends the request to delete. Before that, the
+ *   write waits for the markers that would give the store another whole checkpoint: the old one under its new name, and
+ *   those in the directories beside it. It follows their chains of waits, to avoid a deadlock.
+ * - W8. _SUCCESS is written after the deletions in its scope. So is a marker whose directory has taken the name of
+ *   another.
+ *
+ * The deletions that W7 and W8 need wait for no write, as in rule K5 of ledger_plan.c.
  */
 #include "attachment/special_name.h"
 #include "meta/writeback/ledger/ledger_rows.h"
@@ -26,9 +34,11 @@
 /* --- S5: a version that its program has emptied --------------------------------------------------------------------- */
 
 /*
- * May a reader of the store need the version that a truncation has destroyed? A marker may refer to that version if it
- * was written between the version's finalization and the truncation. A later marker shows that the job goes on without
- * this file. Without a later marker, a large file may be a checkpoint that is being saved again.
+ * A truncation to zero has destroyed the version of a file that e was to upload. May a reader of the store need that
+ * version? Yes, if a marker such as _SUCCESS was written after the version and before the truncation, since the marker
+ * may refer to it. If a directory's rename gave the file its key, any marker from before the truncation counts. Also
+ * yes for a large file, which may be a checkpoint that is being saved again, unless the version only appends, or a
+ * marker after the truncation shows that the job goes on without the file.
  */
 static bool is_missed(struct ledger *l, const struct ledger_entry *e, uint64_t emptied_ns)
 {
@@ -64,7 +74,8 @@ bool ledger_may_give_up(struct ledger *l, struct writeback_item *t, const struct
 
 /* --- W7 and W8: directories whose content is replaced --------------------------------------------------------------- */
 
-/* Returns the scope that the marker's name gives it. W4 may have widened the scope in the marker's entry. */
+/* Returns the scope that follows from the marker's name. The scope in its entry may be one directory wider
+ * (widen_marker_scope()). */
 static struct text own_scope(const struct ledger *l, const struct ledger_entry *marker)
 {
     struct text scope = {marker->row.key.p, marker->row.scope_bytes};
@@ -72,8 +83,8 @@ static struct text own_scope(const struct ledger *l, const struct ledger_entry *
     return scope;
 }
 
-/* Would the write make the old marker untrue, by putting new data beside it? A pointer such as `latest` stays true,
- * unless its whole directory was replaced. */
+/* Would this write put new data beside an old marker in the store, which would then falsely declare that data complete?
+ * A marker that only names a checkpoint, such as `latest`, stays true unless its whole directory was replaced. */
 static bool invalidates_marker(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e,
                                const struct ledger_entry *marker)
 {
@@ -114,8 +125,8 @@ bool ledger_find_old_marker(struct ledger *l, struct writeback_item *t, const st
 }
 
 /*
- * Can the marker reach the store before the writes in `scope`? The marker may have a higher rank than those writes. So
- * this follows its chain of waits, to rule out a deadlock.
+ * Can the marker be uploaded before the writes in `scope`, so that those writes can wait for it without a deadlock? To
+ * find out, this follows the chain of entries that the marker waits for.
  */
 static bool can_arrive(struct ledger *l, const struct ledger_entry *marker, struct text scope)
 {
@@ -156,8 +167,8 @@ static bool is_exchanged(struct ledger *l, const struct ledger_entry *moved, str
     return true;
 }
 
-/* The old marker stays while a complete checkpoint is on its way to the store. That is either the old checkpoint under
- * its new name, or a newer one in a sibling directory. */
+/* A removed marker stays in the store until another complete checkpoint that is on its way has arrived, so that the
+ * store keeps one. That may be the old checkpoint under its new name, or a newer one in a sibling directory. */
 bool ledger_needs_old_marker(struct ledger *l, const struct ledger_entry *e, const struct ledger_entry *marker)
 {
     struct ledger_ref ids[LEDGER_COVERING_MAX];

@@ -3,16 +3,17 @@
  * Chooses the next request to the store for one inode of an attachment with --rw. Files need no order among them, since
  * callers wait for the store, and intents lock the names (writeback_first.c). The rules:
  *
- *      1. A step ends, and its outcome is committed, before the inode's next one begins. An unknown outcome is looked up.
+ *      1. A step ends, and its outcome is committed, before the inode's next one begins. If the outcome is unknown, a
+ *         worker checks the store for it.
  *      2. Only an obsolete object is deleted. An object is obsolete when its content is elsewhere, or when nobody can read it any more.
  *      3. A step writes only a key that the inode owns or that nobody has reserved. An inode whose key another one
  *         needs moves to its staging key.
  *      4. After a silent worker or an attempt with an unknown outcome, nothing else happens to the inode's keys until
  *         `fence` is over. If a close waits, the same upload is repeated during the fence: whichever request comes
  *         second finds the key changed.
- *      5. With an intent, the inode wants the keys that it would want after that change of its name. Unlike rule 2,
- *         this may cost its object. So an open file first gets a copy under a staging key, and nobody opens a file
- *         whose deletion has begun.
+ *      5. An inode with an intent is planned as if its name had already changed. Despite rule 2, that may delete or
+ *         overwrite an object that is still in use. So an open file first gets a copy under a staging key, and nobody
+ *         opens a file whose deletion has begun.
  *      6. A write waits until the store has the private directories above it, with their rights.
  */
 #include "meta/writeback/rw/rw_plan.h"
@@ -55,8 +56,8 @@ static bool guard_lags(const struct writeback_item *t)
 /* --- old keys --- */
 
 /*
- * Plans the deletion of a key. A directory's old key goes after the keys below it, unless those are blocked or wait for
- * its next step.
+ * Plans the deletion of a key. A directory's old key is deleted after the keys below it. It does not wait for them if
+ * they are blocked by an error, or are themselves waiting for this directory's next step.
  */
 static int plan_deletion(struct writeback_item *t, struct rw_plan *p, struct text key)
 {
@@ -255,7 +256,8 @@ static int plan_unfinished(struct writeback_item *t, struct rw_plan *p)
     return plan_action(p, row->step == WRITEBACK_DELETE || wanted ? RW_REPEAT : RW_CHECK);
 }
 
-/* Plans the withdrawal of an intent. An inode that yields its key waits until its partner knows the outcome of its write. */
+/* Plans the withdrawal of an intent. An inode that a rename was to overwrite (INTENT_YIELD) waits as long as the
+ * renamed inode, its `partner`, has its intent, since the overwrite may still take effect. */
 static int plan_withdrawal(struct writeback_item *t, struct rw_plan *p)
 {
     struct meta_inode partner;
@@ -277,7 +279,7 @@ static int plan_next(struct writeback_item *t, bool early, struct rw_plan *p)
         return plan_action(p, RW_WAIT);
     if (has_stale_obsolete(t))
         return plan_deletion(t, p, t->row.obsolete_key);
-    if (writeback_is_leaving(t)) /* rule 5: the inode wants no key */
+    if (writeback_is_leaving(t)) /* plan as if its name were removed already (rule 5) */
         return writeback_intent_needs_staging(t) ? plan_step(p, WRITEBACK_COPY, writeback_item_staging(t))
                                                  : plan_deletion(t, p, t->at.key);
     return writeback_has_name(&t->inode) || t->row.intent ? plan_named(t, p) : plan_unnamed(t, p);
@@ -326,7 +328,7 @@ static int plan_further_parts(struct writeback_item *t, bool has_slot, struct rw
     return 0;
 }
 
-/* --- all of it --- */
+/* --- the whole plan --- */
 
 static void assert_plan(struct writeback_item *t, const struct rw_plan *p)
 {
@@ -357,7 +359,8 @@ int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct 
         r = plan_first_parts(t, ret);
     if (r < 0)
         return r;
-    if (is_fenced && ret->action != RW_REPEAT && ret->action != RW_FENCE) /* rule 4: wait for the fence */
+    /* An earlier request may still reach the store, so wait (rule 4). */
+    if (is_fenced && ret->action != RW_REPEAT && ret->action != RW_FENCE)
         *ret = (struct rw_plan){.action = RW_WAIT, .due_ns = row->late_until_ns};
     assert_plan(t, ret);
     return 0;

@@ -7,14 +7,17 @@
  *                    ^                                                                   |
  *                    +------------------ the client retries -----------------------------+
  *
- * Only the request that finds the intents met changes the names. If it finds an error instead, it returns that, and the intents are
- * withdrawn. So are those whose caller has stopped retrying. Intents are rows, so a new leader continues.
+ * An intent is *met* once the store has made its change. Only the retry that finds all its intents met changes the
+ * namespace. If a retry finds that the store has refused, it returns the error, and the intents are withdrawn
+ * (writeback_intent.c). So are the intents of a caller that has stopped retrying. Intents are rows, so a new leader
+ * continues.
  *
  * An intent also is a lock. Other changes wait for its inode, its new key, and everything below or above them.
  * A new directory or symlink waits as an inode without a name.
  *
- * An intent may have a condition, which the store evaluates. If another object has won, it is imported before the caller gets the error.
- * The condition of a directory applies to each file below it.
+ * An intent may have a condition, which the store evaluates. If the condition fails because of another program's
+ * object, that object is imported before the caller gets the error. The condition of a directory applies to each file
+ * below it.
  */
 #include <dirent.h>
 
@@ -68,9 +71,9 @@ static int read_item(struct change *c, uint64_t inode, struct writeback_item *t)
 }
 
 /*
- * Sets c->locked if another change is using a directory of the new key. The directories from byte `from` on do not
- * exist here, but another inode may be moving to one of them. Or a withdrawn rename has left one in the store, whose
- * children have not all reserved their keys yet.
+ * Sets c->locked if another change is using one of the directories in the new key. Those from byte `from` of the key on
+ * do not exist in the namespace, but can be in use in two ways. Another inode may be moving to that name. Or a
+ * cancelled rename has left the directory in the store, and its children have not all reserved their keys yet.
  */
 static int check_key_directories(struct change *c, uint32_t from)
 {
@@ -128,7 +131,7 @@ static int read_below(struct change *c, const struct writeback_item *t)
     return min(r, 0);
 }
 
-/* Checks for intents below the new key: a publish may be about to make a directory of the new name. */
+/* Checks for intents below the new key: a file that is being published may need a directory of that name. */
 static int read_below_key(struct change *c)
 {
     int r = c->key.n && !has_intent(c->coming) ? writeback_any_below(c->u, c->attachment, KEYSPACE_TARGET, c->key, NULL)
@@ -146,8 +149,8 @@ static bool has_begun(const struct change *c)
 /* --- putting -------------------------------------------------------------------------------------------------------- */
 
 /*
- * Maps the store's error to the caller's. The store's ENOENT or EEXIST would mislead the caller. After ESTALE the
- * kernel would repeat the change, and overwrite.
+ * Maps the store's error to the one that the program gets. Most errors become CV_UFS_FAILED. The store's ENOENT or
+ * EEXIST would mislead the program. After ESTALE, the kernel would repeat the change, and so overwrite the object.
  */
 static int map_store_error(uint32_t error)
 {
@@ -260,13 +263,14 @@ static int admit(struct change *c)
         return r < 0 ? r : wait_for_rival(c);
     if (!error)
         return c->locked && !begun ? -CV_STORE_FIRST : 0;
-    /* Drop the condition if the store has denied access, so that the withdrawal removes the new key. After other errors
-     * the new key stays: it may be a conditional write that others have read. */
+    /* If the store has denied access, clear the change's condition, so that undoing the change deletes the object at
+     * the new key. After other errors that object stays: it may be a conditional write that others have read. */
     if (c->coming && !c->draft && (error == EACCES || error == EPERM || error == EROFS))
         c->coming->row.condition = KEY_AS_KNOWN;
     put_refused(c->coming, 0);
     put_refused(c->leaving, 0);
-    if (error == CV_CONFLICT && c->condition == KEY_NOT_FOUND) /* a file below the directory has failed its condition */
+    /* The store already had the new key of a file below the renamed directory. */
+    if (error == CV_CONFLICT && c->condition == KEY_NOT_FOUND)
         return -EEXIST;
     if (error == CV_SYNC_CONFLICT && c->draft && c->draft->source)
         return -CV_SOURCE_CHANGED;

@@ -6,10 +6,12 @@
  * written is uploaded to a staging key and becomes cache. The file goes on from there like one that was opened in the
  * bucket. So it can grow beyond the cache, and still appears whole under its name.
  *
- *      WILLING --> OWN     IDLE --> MARK_FULL --> upload --> IDLE --> extent rows go --> SPILLED
+ *      1. The writer sends REQUESTER_WILLING, and gets OUTLOOK_THIS_FILE.
+ *      2. It commits its writes, and sends REQUESTER_IDLE. The file gets MARK_FULL, and is uploaded.
+ *      3. After the upload, the next REQUESTER_IDLE removes the file's extent rows, and gets OUTLOOK_SPILLED.
  *
  * The extent rows are removed only within a request of the idle writer. At any other time workers may have bytes that
- * it has not committed.
+ * the writer has not committed.
  *
  * The parts of multipart uploads lie in unpublished (staged) files, which are closed between requests. Those spill
  * first, for any writer. So does a closed file that is blocked because it is incomplete. It would otherwise keep the
@@ -152,7 +154,8 @@ static int spill_staged_file(struct run *u, uint32_t attachment, struct writebac
             writeback_keyspace_remove(u, attachment, KEYSPACE_STAGED, place);
             put_op(u, REDO_writeback, place.b, 0, 0);
         }
-        s->pending++; /* the file's space is about to be free, or other rows follow */
+        /* Let the writer retry: this file's space is about to be free, or more files are left to examine. */
+        s->pending++;
         return 0;
     }
     if (i.id == s->requester || i.writeback_flags & MARK_BLOCKED)
@@ -181,7 +184,8 @@ static int spill_incomplete_file(struct run *u, uint64_t inode, struct staged *s
     return s->put && is_blocked && writeback_is_unsaved(&t) ? request_upload(&t) : 0;
 }
 
-/* Uploads closed, incomplete files to staging keys, to free their blocks. No other upload is coming, so the queue is short. */
+/* Uploads closed, incomplete files to staging keys, to free their blocks. This reads only the head of the queue, which
+ * is enough: it runs when no other upload is coming, so the queue is short. */
 static int spill_incomplete(struct run *u, uint32_t attachment, struct staged *s)
 {
     struct writeback_place due[STAGED_SEEN_MAX];

@@ -150,7 +150,8 @@ static void request_block_list(struct bucket_write *x)
     }
     ufs_print(&x->call.before, "</BlockList>");
     bucket_headers_add(&x->call.headers, "content-type: application/xml");
-    /* The commit names the encryption scope of the upload's blocks. */
+    /* The request that commits the blocks must name the encryption scope with which they were uploaded. The upload id
+     * carries it. */
     bucket_headers_set(&x->description, BUCKET_KMS_KEY, x->w->upload_id.p + ID_DIGITS + 1);
     add_description(x, false);
     azure_rights_record(x);
@@ -212,7 +213,7 @@ static int request_abort(struct bucket_write *x)
     } else if (x->step != DROP_BLOCKS) {
         c->kind = (struct bucket_kind_row){"GET", UFS_LIST};
         ufs_print(&c->query, "blocklisttype=%s&comp=blocklist", x->step == COUNT_BLOCKS ? "uncommitted" : "all");
-    } else { /* the condition fails if somebody has committed the blob since our check */
+    } else { /* the old date makes the DELETE fail if somebody has committed the blob since our check */
         c->kind = (struct bucket_kind_row){"DELETE", UFS_DELETE};
         bucket_headers_add(&c->headers, "if-unmodified-since: Sat, 01 Jan 2000 00:00:00 GMT");
     }

@@ -161,8 +161,8 @@ static void use_generation_as_etag(struct bucket_job *j)
     j->http.weak_etag = false;
 }
 
-/* Returns whether the object was only appended to since op->version. That is a version of object_growth.h, or for a
- * frozen attachment the store's own version id. */
+/* Returns whether the object is an append blob that was at most appended to since op->version. That version is either
+ * ours for a growing object (object_growth.h) or, for a frozen attachment, the store's own version id. */
 static bool has_only_grown(const struct bucket_job *j)
 {
     struct ufs_entry now = {.identity.mtime_ns = j->http.mtime_ns};
@@ -537,7 +537,8 @@ static void on_response(struct ufs_http_request *q)
     q->text = (struct buf){0};
     use_generation_as_etag(j);
     check_has_result(j);
-    web_note_doubt(j->op, q); /* again, since the body may have turned a "200 OK" into a failure */
+    /* Check again whether the outcome is in doubt, since the body may have turned a "200 OK" into a failure. */
+    web_note_doubt(j->op, q);
     if (request_as_stored(j))
         return;
     if (j->kind == BUCKET_GET && q->etag[0] && !j->if_match[0]) /* the rest must come from the same object */

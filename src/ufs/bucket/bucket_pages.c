@@ -129,8 +129,8 @@ static bool goes_back(const struct bucket_job *j)
 }
 
 /* Checks that the page's keys are in order. At the first sign of disorder, the listing of one directory restarts with
- * by_levels, which sorts in memory. It needs the order, since an object's name depends on its neighbours
- * (ufs_escape.h). */
+ * by_levels, which sorts in memory. That listing needs the order, since the object "a" gets an escaped name if a
+ * directory "a/" exists too (ufs_escape.h). */
 static int check_order(struct bucket_job *j)
 {
     struct bucket *b = bucket_of(j);
@@ -175,7 +175,7 @@ static int emit_entries(struct bucket_job *j, const struct bucket_page_entry *en
         bool itself =
             e.key.n == j->key_n && memcmp(e.key.p, j->key, j->key_n) == 0 && (!j->key_n || j->key[j->key_n - 1] == '/');
         if (e.key.n < prefix_n || (itself && ((e.identity.size == 0 && !keeps_marker) || e.key.n == prefix_n)))
-            continue; /* the marker of the directory itself, or the root */
+            continue; /* skip the listed directory's own marker object, and the store's root */
         if (!e.type || ufs_is_hidden(e.key) || is_already_listed(j, e.key))
             continue;
         if (j->max && j->given >= j->max && !op->cursor) {

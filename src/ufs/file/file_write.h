@@ -31,9 +31,10 @@ struct file_write {
     char *path;                  /* the key without a final '/' */
     const char *name;            /* the last component of `path` */
     char aside[FILE_NAME_BYTES]; /* a temporary name in parent, deleted at the end; "": none */
-    bool foreign_write;          /* ATTRIBUTES: the file has other content than expected */
+    bool foreign_write;          /* in UFS_WRITE_ATTRIBUTES: another program has changed the file's content */
     struct stat st;              /* the status of the written file */
-    struct buf found;            /* for the caller: an upload's id, struct ufs_part, or struct file_upload */
+    /* The result for the caller: an upload's id, or an array of struct ufs_part or struct file_upload. */
+    struct buf found;
 };
 
 struct file_upload {
@@ -53,11 +54,12 @@ int file_sweep(int dir);
 
 /* Returns a descriptor of the path's parent directory, and sets *ret_name to the last component. */
 int file_open_parent(int root, char *path, bool make, const char **ret_name);
-/* Opens x->parent and checks the condition. FILE_DONE: an earlier run of this write has succeeded. */
+/* Opens the key's directory as x->parent, and checks that the key holds what the write expects. Returns FILE_DONE if an
+ * earlier run of this write has succeeded. */
 int file_check_key(struct file_write *x);
-/* Chooses x->aside, and calls make(), which must create that name in x->parent or return -EEXIST. */
+/* Chooses a temporary name, x->aside, and calls make(), which must create that name in x->parent or return -EEXIST. */
 int file_make_aside(struct file_write *x, int (*make)(struct file_write *x));
-/* Executes UFS_WRITE_SWEEP. */
+/* Executes UFS_WRITE_SWEEP: deletes the temporary files that interrupted writes with this tag have left. */
 int file_sweep_aside(struct file_write *x);
 /* Opens x->fd as a new, hidden file. */
 int file_open_aside(struct file_write *x);

@@ -25,7 +25,8 @@
 #define NUMBER_DIGITS 5
 #define COMPOSE_MAX   32u
 
-/* The values of x->step. Lower values count the Composes or pages that are done. */
+/* The phases of a write of several requests, in x->step. Lower values of x->step count the Compose requests, or the
+ * pages of a listing, that are done. */
 enum { MUST_REWRITE = 1 << 19, FIND_LEFTOVERS = 1 << 20, DELETE_LEFTOVER };
 
 struct protection {
@@ -350,7 +351,8 @@ static int take_item(struct bucket_write *x, const json_t *item, const char *res
     } else {
         memcpy(part.etag, e.identity.etag, sizeof(part.etag));
     }
-    x->step |= part.number == 0; /* object 0 exists, so the upload is still open */
+    /* Number 0 is the empty object that marks the upload as open. x->step records that the listing has found it. */
+    x->step |= part.number == 0;
     return part.number && x->step ? w->each_part(x->job->op, &part) : 0;
 }
 

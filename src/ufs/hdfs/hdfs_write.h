@@ -25,9 +25,9 @@ struct hdfs_write {
     struct ufs_write *w;
     void (*const *stage)(struct hdfs_write *x); /* the next stage; a NULL entry ends the list */
     char *file;                                 /* the path that is written or moved */
-    char *other;                                /* the path of the running call, if it is neither key nor file */
-    char *upload;                               /* the upload's directory */
-    const char *litter;                         /* a path that is deleted when the write ends */
+    char *other;        /* holds the path of an HDFS call that is about neither the key nor `file` */
+    char *upload;       /* the upload's directory */
+    const char *litter; /* a path that is deleted when the write ends */
     struct ufs_body body;
     struct ufs_memory_source memory;
     struct ufs_entry made; /* the last status of `file` */
@@ -43,7 +43,7 @@ struct hdfs_write {
         uint32_t response_ms;
         struct ufs_watch *watch;
         bool transient;
-    } caller;  /* the fields of `op` that the deletion of `litter` changes */
+    } caller;  /* the caller's values of those fields of `op` that change while `litter` is deleted */
     size_t at; /* the progress of a stage; 0 at its start */
     json_t *listing;
     char user[HDFS_NAME_BYTES], group[HDFS_NAME_BYTES];
@@ -66,7 +66,8 @@ void hdfs_parts_list_uploads(struct hdfs_write *x);
 
 void hdfs_temporary_name(struct hdfs_write *x);
 void hdfs_temporary_sweep(struct hdfs_write *x);
-/* Deletes x->litter, and then ends the write with this result. It is the job's before_end. */
+/* Deletes the file that the write would leave behind (x->litter), and then ends the write with this result. It serves
+ * as the callback web_job.before_end. */
 void hdfs_temporary_delete(struct web_job *web, int result);
 
 void hdfs_stat_previous(struct hdfs_write *x);
@@ -75,7 +76,8 @@ void hdfs_inherit_xattrs(struct hdfs_write *x);
 void hdfs_inherit_acl(struct hdfs_write *x);
 void hdfs_inherit_replication(struct hdfs_write *x);
 
-/* The stages that reset a directory for ufs_write.replaces. */
+/* These steps of a MKDIR with ufs_write.replaces make an existing directory like a new one: they remove its "user."
+ * attributes and reset its ACL. */
 void hdfs_reset_xattrs(struct hdfs_write *x);
 void hdfs_reset_acl(struct hdfs_write *x);
 

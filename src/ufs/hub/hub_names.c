@@ -10,7 +10,8 @@
 #include "attachment/attachment_commit.h"
 
 #define PAGES_MAX 10000 /* the most pages of one directory; only a server whose pages repeat has more */
-/* The least number of pages of a commit's recursive listing that a lookup waits for; see follow_tree(). */
+/* A lookup advances a commit's recursive listing by at least this many pages, before it lists only its own directory
+ * instead (follow_tree()). */
 #define RUN_MIN 4u
 #define RUN_MAX 16u
 #define NO_HUB  "the answer is not that of a Hub: check the parameter endpoint"
@@ -218,7 +219,7 @@ static void on_tree_page(struct hub_job *j, int r)
     if (!t) {
         j->step = request_page;
     } else if (t->state == HUB_TREE_PARTIAL &&
-               t->pages == j->pages_seen) { /* if not, the cached listing was evicted during the request */
+               t->pages == j->pages_seen) { /* the counts differ if the cached listing was evicted during the request */
         add_page(t, page) < 0 ? hub_tree_give_up(t) : hub_tree_end_page(hub_of(j), t, ufs_text(&j->next_query));
     }
     hub_job_wake(j, 0);

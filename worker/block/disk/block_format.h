@@ -44,7 +44,7 @@ struct block_identity {
     uint32_t directory_id;
     uint8_t cluster[16]; /* uuid */
     uint64_t worker_id;
-    uint64_t created_ns; /* wall clock */
+    uint64_t created_ns; /* when the directory was created, by the wall clock */
     uint32_t kind;       /* enum block_kind */
     uint8_t page_shift;  /* the space of chunks is accounted in steps of 4 KiB << this */
     uint8_t zero[71];
@@ -68,7 +68,7 @@ static_assert(sizeof(struct block_index_mark) == 64, "disk format");
 #define BLOCK_MOUNTED_VERSION 2
 struct block_mounted {
     uint64_t boot;  /* hash of the boot id */
-    uint64_t mount; /* block_io_read_mount_id(); 0: not known */
+    uint64_t mount; /* an id that changes when the file system is remounted; 0: not known */
     uint32_t version;
     uint32_t crc; /* checksum of all fields above */
 } __attribute__((packed));
@@ -107,8 +107,8 @@ static_assert(sizeof(struct block_entry_head) == BLOCK_SEGMENT_ALIGN, "disk form
 
 /* ---- rows ---- */
 
-/* First byte of a key, and what follows it.
- * A start reads only the few rows of kinds A, d, n, u, a, c, e, E, g, p, w and x. */
+/* The kinds of index rows: the first byte of a row's key. Each comment says what follows in the key. At start, a worker
+ * reads only the few rows of kinds A, d, n, u, a, c, e, E, g, p, w and x. */
 enum block_row_kind {
     BLOCK_ROW_STORE = 'A',    /*                                        struct block_row_store */
     BLOCK_ROW_DIR = 'd',      /* directory id be32                      struct block_row_dir */
@@ -153,10 +153,10 @@ struct block_row_dir {
     uint8_t version;
     uint8_t boot_id[16]; /* the boot that synced_checksum_seq belongs to */
     uint64_t synced_checksum_seq;
-    uint64_t hand_inode; /* where eviction continues */
+    uint64_t hand_inode; /* the inode at which eviction continues */
     uint64_t hand_segment;
     struct {
-        uint64_t first, last; /* a range of checksum_seq; 0, 0: unused */
+        uint64_t first, last; /* the checksum_seq range of chunks that may not be on disk; 0, 0: unused */
     } doubt[BLOCK_DOUBTS];
     uint32_t crc;
 } __attribute__((packed));
@@ -185,7 +185,8 @@ struct block_row_creating {
 static_assert(sizeof(struct block_row_creating) == 18, "disk format");
 
 #define BLOCK_EXPORT_ENDS UINT64_C(1) /* in `exported`: the export ends at the last release, not with the boot */
-/* Flipped in an export that lasts until the reboot, once clients have closed all descriptors. */
+/* In `exported`: this bit is flipped once clients have closed all descriptors of a file that stays exported until the
+ * reboot. */
 #define BLOCK_EXPORT_IDLE UINT64_C(2)
 
 /* The backing file of an inode in one directory. */
@@ -216,7 +217,7 @@ struct block_row_segment {
     uint16_t zero;
     uint32_t directory_id;
     uint64_t bytes;    /* the accounted space: the full size at first, the real length once closed */
-    uint64_t exported; /* as in struct block_row_file */
+    uint64_t exported; /* the boot in which a client got a descriptor, encoded as in struct block_row_file */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_segment) == 28, "disk format");
@@ -255,7 +256,7 @@ struct block_row_block {
     uint32_t base_length;  /* absent chunks below this length are in the under file system; those above are zeros */
     uint64_t file_id;      /* backing file, segment or bundle; 0: no data here */
     union {
-        /* If dirty and not packed: how far the file on disk reaches into the block. Before 0.5: 0. */
+        /* If dirty and not packed: how many bytes of the block lie below the end of its data file. Before 0.5: 0. */
         uint32_t in_file;
         /* If packed: the offset of the struct block_entry_head in a segment, or of the data in a bundle. */
         uint32_t entry_offset;
@@ -265,7 +266,7 @@ struct block_row_block {
         uint32_t reach;       /* the length with unsynced writes; only in files that 0.5 extended (block_unpad.h) */
     };
     union {
-        uint64_t checksum_seq; /* packed: as in struct block_row_chunk */
+        uint64_t checksum_seq; /* if packed: the sequence number of the entry's checksums */
         uint64_t reach_boot;   /* the boot (as in struct block_row_writing) in which `reach` is valid */
     };
     uint32_t crc;
@@ -282,7 +283,7 @@ struct block_row_chunk {
     uint16_t pages;         /* the chunk's accounted space, in 4 KiB; an open chunk may grow that far */
     uint32_t length;        /* checksummed: bytes the CRCs cover */
     uint64_t block_version; /* the block's version when this content was made; above base_version: written */
-    uint64_t checksum_seq;  /* checksummed: see struct block_row_dir */
+    uint64_t checksum_seq;  /* the sequence number that the chunk got with its checksums */
     uint32_t unit_crc[16];  /* checksummed: CRC32C of each 64 KiB unit; 0 for a missing unit */
     uint32_t crc;
 } __attribute__((packed));
@@ -317,11 +318,12 @@ struct block_row_torn {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_torn) == 37, "disk format");
 
-/* The role of this volume's copy of a written block that moves between two volumes. From feature level 7 on. */
+/* While a written block moves between two volumes, this row says whether this volume's copy is arriving or has left
+ * (its role). From feature level 7 on. */
 struct block_row_role {
     uint8_t version;
     uint8_t role;     /* enum block_role */
-    uint32_t since_s; /* wall clock */
+    uint32_t since_s; /* when the copy got this role, by the wall clock */
     uint32_t crc;
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_role) == 10, "disk format");
@@ -345,7 +347,8 @@ struct block_row_garbage {
 } __attribute__((packed));
 static_assert(sizeof(struct block_row_garbage) == 17, "disk format");
 
-/* A row whose existence is its only content. ACTIVE: the next start closes this segment at its length. */
+/* A row without content: only its existence matters. One of the kind ACTIVE marks a segment that is being appended to,
+ * which the next start closes at its current length. */
 struct block_row_mark {
     uint8_t version;
     uint32_t crc;

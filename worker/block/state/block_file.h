@@ -19,7 +19,7 @@ struct block_file {
     uint64_t named;              /* store.names when the file's newest directory entry was created */
     uint64_t key;                /* inode, or id of a segment or bundle */
     uint64_t id;
-    uint64_t exported;  /* as in struct block_row_file */
+    uint64_t exported;  /* the boot in which a client got a descriptor, encoded as in struct block_row_file */
     uint64_t condemned; /* bytes of dropped chunks, which leave `used` only when the file is unlinked */
     /* The evictable bytes of the file's blocks in memory: those read repeatedly, and the others (block_evict.h). */
     uint64_t warm_bytes, cold_bytes;
@@ -49,7 +49,7 @@ struct block_file {
     bool retired;  /* unlinked, no longer in the table */
     /* The following flags are only hints, unless the thread holds the store's lock or has claimed the file. */
     _Atomic bool exists; /* the file has its row, or gets it with the current batch */
-    _Atomic bool lost;   /* as in struct block_row_file */
+    _Atomic bool lost;   /* the index has lost the rows of the file's written data */
     /* The following fields detect a truncation by another program (block_size.h). */
     _Atomic bool knows_size; /* the file's size was checked since loading, also against unloaded blocks */
     _Atomic bool tearing;    /* a thread is still marking the truncated ranges as lost */
@@ -116,7 +116,8 @@ void block_file_unuse(struct block_store *s, struct block_file *f);
 bool block_file_exported(const struct block_store *s, const struct block_file *f);
 bool block_file_out(const struct block_store *s, const struct block_file *f);
 
-/* Update store.held_bytes after f's cold_bytes or its export have changed. Lock held. */
+/* Update store.held_bytes, the rarely read bytes that eviction could take if clients closed their descriptors. Call it
+ * after f's cold_bytes or its export have changed. Lock held. */
 void block_file_count_held(struct block_store *s, struct block_file *f);
 
 /* Note that f has a new directory entry, so that its folder needs a sync. Lock held. */
@@ -135,8 +136,8 @@ int block_file_sync_changes(struct block_store *s, struct block_file *f);
 void block_group_sync(struct block_store *s);
 
 /* Delete a file in two steps. block_file_put_going() adds the rows to a batch, which the caller syncs. Then
- * block_file_unlink() unlinks the file and frees its `bytes`; while clients have descriptors, they count in `left`
- * instead. The caller has claimed f. Lock not held, BLOCKING. */
+ * block_file_unlink() unlinks the file and frees its `bytes`; while clients have descriptors, the bytes count as
+ * unlinked but open (`left`) instead. The caller has claimed f. Lock not held, BLOCKING. */
 void block_file_put_going(struct block_store *s, struct block_batch *batch, const struct block_file *f, uint64_t left);
 int block_file_unlink(struct block_store *s, struct block_file *f, uint64_t bytes);
 

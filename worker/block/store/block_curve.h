@@ -23,14 +23,15 @@ struct block_curve *block_curve_free(struct block_curve *c);
  * begin again when the capacity changes much. */
 void block_curve_tick(struct block_curve *c, uint64_t capacity, uint64_t written_bytes, uint64_t now_ns);
 
-/* Returns the value for block_samples.mask. The mask only gains bits. */
+/* Returns the mask that selects the sample: a chunk is sampled if these bits of its hash are 0. The mask only gains
+ * bits, so the sample only shrinks. */
 uint64_t block_curve_mask(struct block_curve *c);
 void block_curve_feed(struct block_curve *c, const struct block_samples *samples);
 
 /* The simulation's results. Old reads fade: those of a day ago count half. */
 struct block_curve_figures {
     uint64_t capacity, read_bytes, samples;
-    uint64_t missed_bytes[BLOCK_CURVE_SIZES]; /* at most read_bytes */
+    uint64_t missed_bytes[BLOCK_CURVE_SIZES]; /* for each simulated size: the part of read_bytes that would miss */
     uint64_t fetched_bytes; /* the part of read_bytes that the worker has really fetched, by the sample */
 };
 struct block_curve_figures block_curve_figures(struct block_curve *c);

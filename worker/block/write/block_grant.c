@@ -77,8 +77,8 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         }
         return x;
     }
-    /* Dirty content counts as clean if the grant's base is its version: it was uploaded, even if no notice of that
-     * came. */
+    /* Written content counts as clean if the grant names its version as the one in the store (the base version). It was
+     * then uploaded, even if this worker got no notice of that. */
     if (!block_dirty(b) || g->base_version == b->version) {
         x.base_version = b->version;
         x.base_length = b->length;
@@ -485,7 +485,7 @@ static int make_clean(struct block_store *s, const struct block_key *key, uint64
         if (block_stretches_any(&b->torn))
             r = -CV_DATA_DAMAGED; /* a block with lost bytes cannot have been uploaded whole */
         else if (b->filling)
-            r = -CV_BUSY; /* a fill of base content has to end first */
+            r = -CV_BUSY; /* a running fetch into the block has to end first */
         f = b->file;
         f->refs++;
         pthread_mutex_unlock(&s->lock);
