@@ -25,7 +25,9 @@ on_terminal() { # ANSWER COMMAND
 @test "--up starts a cluster, makes the directory and mounts; the next time it starts nothing" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     run -0 cv mount --up "file://$PWD/store" "$home/m" 3>&-
-    has "the cache holds $(cv node list --json | jq '.[] | select(.role == "worker").capacity' | numfmt --to=iec-i | cut -c1)"
+    # The printed size is rounded, and the capacity follows the other data on the disk.
+    printed=$(sed -n 's/^the cache holds \([0-9.]*\) \(.i\)B$/\1\2/p' <<<"$output" | numfmt --from=iec-i)
+    cv node list --json | jq -e --argjson printed "$printed" '.[] | select(.role == "worker") | .capacity / $printed | . > 0.9 and . < 1.1'
     has "until you stop it: cv local down"
     [ "$(cat "$home/m/file")" = content ]
     run -0 cv mount --up :/store "$home/n" 3>&-
