@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "base/text.h"
 
+/* Do not reword this sentence: the masters store it, and programs of other versions compare it. */
 #define WRITEBACK_SOURCE_GONE "another program has deleted or replaced the object that held this file's content"
 
 static inline bool writeback_source_is_gone(uint32_t error, struct text message)
