@@ -71,7 +71,7 @@ is_stale_until_reopened() { # OLD_SIZE
 kernel_has() { stat -L --cached=always -c %s /proc/self/fd/7 | diff - <(echo "$1"); }
 
 # Sets $through, so that files steer a. "overtake": another change overtakes the next attributes of a file. "hold": see begin_slow_call.
-# "stall": probes wait until a restart waits for them. Each probe adds a byte to "probed".
+# "stall": probes wait until a restart waits for them. Each probe adds a byte to "probed". "linger": the next probe then waits 0.2 s more.
 # "fail": the next question to a probe stalls in the daemon, and all further questions of that daemon fail.
 # "delay": see begin_late_call. "aside-OPCODE": see put_aside.
 make_odd() {
@@ -166,6 +166,9 @@ int removexattr(const char *path, const char *name)
     struct pollfd daemon_ends = {STDIN_FILENO};
     while (access(HERE "/stall", F_OK) == 0 && poll(&daemon_ends, 1, 10) <= 0)
         ;
+    if (unlink(HERE "/linger") == 0)
+        for (int i = 0; i < 4; i++) /* the probe's timer can end one wait */
+            poll(&daemon_ends, 1, 50);
     return syscall(SYS_removexattr, path, name);
 }
 ssize_t send(int fd, const void *p, size_t n, int flags)
@@ -450,6 +453,17 @@ END
     end_late_call
     rm stall
     reads_right 200000
+}
+
+@test "an open waits for the end of a late probe, so that its read gets no error" {
+    two_odd_hosts this
+    hold_file
+    touch stall
+    shorten 100
+    exec 9<"$A/f" # returns when all earlier probes have timed out
+    touch linger
+    rm stall
+    cmp content "$A/f"
 }
 
 waits_for_truncation() { # COMMAND that runs while the file is open
