@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "cli/cli.h"
+#include "cli/setting.h"
 #include "cli/units.h"
 #include "conf/nearest.h"
 
@@ -139,7 +140,9 @@ static int refuse(struct cli *cli, const struct grammar *g, const char *word, bo
     const char letter[] = {'-', (char)optopt, 0}, *typed = is_name ? word : letter;
     if (lacks_value)
         return cli_usage(cli, "%s needs a value", typed);
-    const int n = is_name ? (int)strcspn(typed, "=") : 2; /* the length without "=VALUE", which may be a secret */
+    const int n = is_name ? (int)setting_name(typed).n : 2; /* the length without "=VALUE", which may be a secret */
+    if (typed[n] && typed[n] != '=')
+        return cli_usage(cli, "unknown option %.*s...; expected --NAME=VALUE or --NAME VALUE", n + 1, typed);
     const char *advice = cli_option_advice(cli->command, typed);
     if (advice)
         return cli_usage(cli, "unknown option %.*s; %s", n, typed, advice);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Collects and validates the parameters of a store that the user gives to cv (attachment_params.h). */
 #include "cli/mount/attachment_params.h"
+#include "cli/setting.h"
 #include "cli/units.h"
 
 #include <ctype.h>
@@ -147,13 +148,13 @@ static void warn_of_unit(struct text name, const char *value)
 int attachment_params_add(struct attachment_params *p, const char *scheme, const char *setting, const char *from,
                           char *why, size_t size)
 {
-    const char *equals = strchr(setting, '=');
-    if (!equals || equals == setting) {
+    const struct text name = setting_name(setting);
+    const char *equals = setting + name.n;
+    if (*equals != '=' || !name.n) {
         /* The setting is not echoed, because it may be a bare secret. */
         snprintf(why, size, "%s: expected NAME=VALUE, such as endpoint=http://127.0.0.1:9000", from);
         return -EINVAL;
     }
-    struct text name = {setting, (uint32_t)(equals - setting)};
     bool known = false;
     for (size_t i = 0; parameter_rows[i].name; i++)
         known |= is_for(i, scheme) && text_equal(text_of(parameter_rows[i].name), name);

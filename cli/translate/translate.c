@@ -2,6 +2,7 @@
 /* Translates command lines of the Rust project named Curvine into ours. It splits a line into arguments and options,
  * finds its row in habits.def, and writes our words. A line that no row matches stays as it was typed. */
 #include <errno.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <unistd.h>
@@ -10,6 +11,7 @@
 #include "cli/cli.h"
 #include "cli/host/mounts.h"
 #include "cli/rpc/connect.h"
+#include "cli/setting.h"
 
 /* Two columns of habits.def. places: which arguments may be namespace paths without a colon. overlap: when such a path
  * means the namespace, and not this host. */
@@ -52,6 +54,7 @@ struct token {
     char *word, *next; /* the word as typed; `next` is the option's value, if that is a separate word */
     struct text name;  /* an option's name, or the KEY of "-c KEY=VALUE"; empty for an argument */
     const char *value;
+    struct text mistyped; /* the KEY, if the option's value is a mistyped KEY=VALUE */
     bool is_key, is_command;
 };
 
@@ -194,16 +197,55 @@ static bool needs_splitting(const struct line *l, const char *word)
     return false;
 }
 
-/* Reads "-c KEY=VALUE", which is a parameter of a bucket in the Rust Curvine. In cv, -c names a file. */
-static void read_key(struct token *t)
+static bool is_rust_key(struct text name)
+{
+    for (const struct rust_option *o = rust_options; o < rust_options + array_size(rust_options); o++) {
+        const char *names = o->typed;
+        for (struct text pattern; (pattern = next_word(&names)).n;)
+            if (*pattern.p != '-' && option_is(&(struct token){.name = name}, pattern))
+                return true;
+    }
+    return false;
+}
+
+/* Returns whether the name looks like a key of a bucket, even an unknown or misspelled one. */
+static bool resembles_key(struct line *l, struct text name)
+{
+    const char *word = format_word(l, TEXT_FMT, TEXT_ARG(name));
+    return !strchr(word, '/') &&
+           fnmatch("@(@(s3|oss|hdfs|webhdfs).*|*[._]@(key|secret|token))", word, FNM_EXTMATCH) == 0;
+}
+
+static bool takes_parameter(const struct line *l, struct text name)
+{
+    const struct flag_row *row = flag_of(l, name);
+    return row && row->value && strcmp(row->value, "NAME=VALUE") == 0;
+}
+
+/* Reads "-c KEY=VALUE", which is a parameter of a bucket in the Rust Curvine. In cv, -c names a file. Also notes a KEY
+ * that lacks its '=' or follows -s, since later messages would quote its value as a file, a tier or an argument. */
+static void read_key(struct line *l, struct token *t)
 {
     const bool is_config =
         text_equal(t->name, TEXT("-c")) || (t->name.n > 5 && strncmp("--config", t->name.p, t->name.n) == 0);
-    if (!is_config || !t->value)
+    if (!t->value || (is_config && access(t->value, F_OK) == 0))
         return;
     const char *key = t->value + (*t->value == '='); /* skip the first '=' of -c=KEY=VALUE */
+    const struct text name = setting_name(key);
     const size_t n = strcspn(key, "=/");
-    if (n && key[n] == '=' && access(t->value, F_OK) < 0) {
+    const bool has_equals = n && key[n] == '=';
+    bool is_mistyped;
+    if (!is_config)
+        is_mistyped = (text_equal(t->name, TEXT("-s")) || (key[name.n] != '=' && takes_parameter(l, t->name))) &&
+                      resembles_key(l, name);
+    else if (!key[name.n])
+        is_mistyped = is_rust_key(name); /* only an exact key, since s3.conf may be a file */
+    else
+        is_mistyped = key[name.n] != '=' && (has_equals || resembles_key(l, name)) &&
+                      fnmatch("*.@(yaml|yml|toml)", key, FNM_EXTMATCH) != 0;
+    if (is_mistyped && name.n) {
+        t->mistyped = name;
+    } else if (is_config && has_equals) {
         t->name = (struct text){key, (uint32_t)n};
         t->value = key + n + 1;
         t->is_key = true;
@@ -227,7 +269,7 @@ static bool add_option(struct line *l, char *word, char *next)
         t.value = word + t.name.n + is_long;
     else if (has_value)
         t.value = t.next = next;
-    read_key(&t);
+    read_key(l, &t);
     l->tokens[l->n++] = t;
     return t.next;
 }
@@ -345,6 +387,11 @@ static void put_words(struct line *l, const char *text, const char *value)
 static int put_token(struct line *l, const struct token *t)
 {
     const struct rust_option *o = rust_option_of(l, t);
+    if (t->mistyped.n)
+        return cli_usage(l->cli, TEXT_FMT " " TEXT_FMT "...: expected %s", TEXT_ARG(t->name), TEXT_ARG(t->mistyped),
+                         takes_parameter(l, t->name) ? "NAME=VALUE, with '=' after the name"
+                         : is_rust_key(t->mistyped)  ? format_word(l, "-c " TEXT_FMT "=VALUE", TEXT_ARG(t->mistyped))
+                                                     : "--param NAME=VALUE, as cv help parameters lists them");
     if (!o && t->is_key)
         return cli_usage(l->cli, "-c " TEXT_FMT "=...: %s", TEXT_ARG(t->name),
                          line_is(l, "mount", false)

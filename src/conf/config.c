@@ -185,9 +185,10 @@ int config_assign(struct config *c, struct option_ref ref, const char *where, co
 
 int config_set(struct config *c, const char *assignment)
 {
-    const char *dot = strchr(assignment, '.'), *equals = strchr(assignment, '=');
-    if (!dot || !equals || equals < dot)
-        return config_refuse(c, "--set %s: expected section.key=value", assignment);
+    const char *dot = strchr(assignment, '.'), *equals = assignment + strcspn(assignment, "=: \t");
+    if (!dot || *equals != '=' || equals < dot) /* leave out the value, which may be a secret for another flag */
+        return config_refuse(c, "--set %.*s%s: expected section.key=value", (int)(equals - assignment) + !!*equals,
+                             assignment, *equals ? "..." : "");
     struct text section = {assignment, (uint32_t)(dot - assignment)}, key = {dot + 1, (uint32_t)(equals - dot - 1)};
     struct option_ref ref;
     char why[OPTION_MESSAGE_MAX];
