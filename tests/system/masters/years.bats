@@ -223,20 +223,28 @@ refuses_new() {
     [ "$(find store -mindepth 1 | sort | xargs)" = "store/a store/a/other store/b store/b/other" ]
 }
 
-# bats test_tags=long
-@test "a master that names have filled reads new objects once it has made space" {
+start_with_master_disk() { # SIZE
     needs_root "to have a small disk"
-    mock_start inventory --samples 10000000000
     cluster_start --capacity 64MiB
     c local down
     mkdir disk
-    mount -t tmpfs -o size=500M tmpfs disk
+    mount -t tmpfs -o size="$1" tmpfs disk
     mv "$CLUSTER/master" disk
     ln -s "$PWD/disk/master" "$CLUSTER/master"
     cluster_start
+}
+
+leave_free() { # MiB
+    mount -o remount,size=$(($(df --output=used -B 1M disk | tail -n 1) + $1))M disk
+}
+
+# bats test_tags=long
+@test "a master that names have filled reads new objects once it has made space" {
+    start_with_master_disk 500M
+    mock_start inventory --samples 10000000000
     c config set master.flush_interval_ms=500ms master.disk_reserve_bytes=16MiB
     c mount s3://data :/data --param endpoint="$s3_endpoint" --param credentials=none --param max_staleness=never
-    mount -o remount,size=$(($(df --output=used -B 1M disk | tail -n 1) + 16 + 6))M disk
+    leave_free $((16 + 6))
     for n in {1..500}; do c fs ls ":/data/$(directory "$n")" >/dev/null 2>said || break; done
     grep "No space left" said
     c config set master.forget_after_ms=1s
