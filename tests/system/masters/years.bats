@@ -252,3 +252,28 @@ leave_free() { # MiB
     c local down
     umount disk
 }
+
+# A full master would refuse this command at once, so it starts while the disk still has space.
+@test "a running listing stops with ENOSPC when the master's disk fills up, and works again when there is space" {
+    start_with_master_disk 2G
+    mock_start inventory --numbered wide/%07d 3000
+    c config set master.forget_after_ms=1h
+    c mount s3://data :/data --param endpoint="$s3_endpoint" --param credentials=none --param max_staleness=never
+    touch hold
+    start ls cv --dir "$CLUSTER" --timeout 5m fs ls :/data/wide
+    until_ok 30 grep -q holding inventory.log
+    leave_free 32 # below 64 MiB, the master does not write its database
+    until_ok 30 refuses_new
+    [ "$(master_metric curvine_master_disk_held)" = 1 ]
+    rm hold
+    until_ok 60 gone "${started[ls]}"
+    stop ls
+    [ "$stopped" = 1 ]
+    grep "No space left" ls.log
+    files_are_at_most 1000 # the first page
+    leave_free 2048
+    until_ok 30 c fs mkdir -p :/new
+    [ "$(c fs ls :/data/wide | grep -cE ' [0-9]{7}$')" = 3000 ]
+    c local down
+    umount disk
+}
