@@ -22,14 +22,18 @@
 
 /*
  * Must a reader that misses the inode's object wait for a step of write-back? 1 or 0. It must not wait for the upload
- * of cv sync retry --overwrite, which reads the whole file and so would wait for itself. Either the conflict has shown
- * that the object is gone, or the upload writes another key. But a store that can rename may still move the object.
+ * of cv sync retry --overwrite or --conflict last-wins, which reads the whole file and so would wait for itself. Either
+ * the conflict has shown that the object is gone, or the upload writes another key. But a store that can rename may
+ * still move the object.
  */
 static int may_be_moving(struct run *u, const struct meta_inode *i)
 {
     struct meta_writeback_row row;
-    if (!writeback_is_busy(i) || !(i->writeback_flags & MARK_OVERWRITE))
-        return writeback_is_busy(i);
+    if (!writeback_is_busy(i))
+        return 0;
+    const struct registry_row *attachment = registry_find(&u->m->attachments, i->attachment);
+    if (!(i->writeback_flags & MARK_OVERWRITE) && !(attachment && attachment->writeback.last_wins))
+        return 1;
     int r = writeback_row_read(u, i, &row);
     if (r < 0)
         return r == -CV_BAD_FORMAT ? 1 : r;

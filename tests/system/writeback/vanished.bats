@@ -110,3 +110,21 @@ overwrite_fails_in_a_directory() { # OPTION...
 @test "with --rw, --overwrite reports a file whose object is gone again" {
     overwrite_fails_in_a_directory --rw
 }
+
+@test "with last-wins, the upload of a partly changed file whose object is gone does not wait for itself" {
+    up
+    set_master block_bytes 2MiB
+    s3_start data
+    head -c 5M /dev/urandom | s3_put data f -
+    attach --mode fs --conflict last-wins
+    ls -l m
+    c sync pause
+    echo changed | dd of=m/f conv=notrunc,fsync
+    s3_delete data f
+    c sync resume
+    until_ok 30 errors_are :/s/f
+    [ "$(count_lines '404 .* GET \| /data/f ' s3.log)" -le 30 ] # a waiting read asks twice a second for a minute
+    rm m/f
+    saved
+    keys_are ""
+}
