@@ -74,6 +74,7 @@ cancel_copy() { # FAULT
 
 # A worker dies in its upload of d/f. Meanwhile another program is writing the same key, in the file $theirs.
 kill_upload() {
+    chmod 777 tree/d # the mock says that root owns it
     hdfs_start
     cluster_start --capacity 1GiB
     c mount --mode fs "$uri" :/h --param fence=2s
