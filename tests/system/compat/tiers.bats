@@ -117,6 +117,7 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
 }
 
 @test "a worker starts from the directory in which a far write has stopped 0.6" {
+    needs_root "its files are root's"
     tar --no-same-owner -xf "$CV_ROOT/tests/compat/far.tar.xz"
     config
     up
