@@ -96,7 +96,8 @@ add_objects() {
         count_anew
         c free -r ":/data/$names"
         counted
-        (($(requests LIST) <= 5 && $(requests HEAD) <= 7)) # four directories, and the leader may list their parent
+        # Four directories and three files. The leader may also list the parent, and look the top directory up again.
+        (($(requests LIST) <= 6 && $(requests HEAD) <= 8))
         [ "$(master_metric curvine_master_inodes)" = "$before" ]
     done
 }
