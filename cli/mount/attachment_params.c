@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Collects and validates the parameters of a store that the user gives to cv (attachment_params.h). */
 #include "cli/mount/attachment_params.h"
-#include "cli/setting.h"
 #include "cli/units.h"
 
 #include <ctype.h>
@@ -23,6 +22,7 @@
 #include "attachment/store_name.h"
 #include "attachment/store_usage.h"
 #include "attachment/tier.h"
+#include "conf/setting.h"
 
 const struct parameter_row parameter_rows[] = {
 #define UFS_PARAM(store, name, value, secret, help) {#store, #name, value, help, secret},

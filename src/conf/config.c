@@ -14,6 +14,7 @@
 #include "base/utf8.h"
 #include "conf/config_internal.h"
 #include "conf/nearest.h"
+#include "conf/setting.h"
 
 static uint32_t section_index(const struct config *c, const struct option_section *s)
 {
@@ -185,7 +186,7 @@ int config_assign(struct config *c, struct option_ref ref, const char *where, co
 
 int config_set(struct config *c, const char *assignment)
 {
-    const char *dot = strchr(assignment, '.'), *equals = assignment + strcspn(assignment, "=: \t");
+    const char *dot = strchr(assignment, '.'), *equals = assignment + setting_name(assignment).n;
     if (!dot || *equals != '=' || equals < dot) /* leave out the value, which may be a secret for another flag */
         return config_refuse(c, "--set %.*s%s: expected section.key=value", (int)(equals - assignment) + !!*equals,
                              assignment, *equals ? "..." : "");
