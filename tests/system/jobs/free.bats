@@ -96,8 +96,10 @@ add_objects() {
         count_anew
         c free -r ":/data/$names"
         counted
-        # Four directories and three files. The leader may also list the parent, and look the top directory up again.
-        (($(requests LIST) <= 6 && $(requests HEAD) <= 8))
+        # Four directories and three files. The leader may also list the parent, and only then look the top directory up again.
+        again=0
+        if [[ $(counted) = *'&prefix= '* ]]; then again=1; fi
+        (($(requests LIST) <= 5 + again && $(requests HEAD) <= 7 + again))
         [ "$(master_metric curvine_master_inodes)" = "$before" ]
     done
 }
