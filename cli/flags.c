@@ -8,10 +8,10 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "base/setting.h"
 #include "cli/cli.h"
 #include "cli/units.h"
 #include "conf/nearest.h"
-#include "conf/setting.h"
 
 #define NAMES_MAX  64
 #define FIRST_NAME 256 /* getopt_long() returns this plus the index of a name */

@@ -12,6 +12,7 @@
 #include "base/cleanup.h"
 #include "ufs/clouds/host_settings.h"
 #include "base/printable.h"
+#include "base/setting.h"
 #include "conf/nearest.h"
 #include "ufs/ufs_write.h"
 #include "attachment/attachment_writeback.h"
@@ -22,7 +23,6 @@
 #include "attachment/store_name.h"
 #include "attachment/store_usage.h"
 #include "attachment/tier.h"
-#include "conf/setting.h"
 
 const struct parameter_row parameter_rows[] = {
 #define UFS_PARAM(store, name, value, secret, help) {#store, #name, value, help, secret},

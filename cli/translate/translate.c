@@ -8,10 +8,10 @@
 #include <unistd.h>
 
 #include "base/namespace_path.h"
+#include "base/setting.h"
 #include "cli/cli.h"
 #include "cli/host/mounts.h"
 #include "cli/rpc/connect.h"
-#include "conf/setting.h"
 
 /* Two columns of habits.def. places: which arguments may be namespace paths without a colon. overlap: when such a path
  * means the namespace, and not this host. */

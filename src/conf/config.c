@@ -11,10 +11,10 @@
 
 #include "base/error.h"
 #include "base/printable.h"
+#include "base/setting.h"
 #include "base/utf8.h"
 #include "conf/config_internal.h"
 #include "conf/nearest.h"
-#include "conf/setting.h"
 
 static uint32_t section_index(const struct config *c, const struct option_section *s)
 {
