@@ -61,7 +61,7 @@ static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
         writeback_unclaim(t->u, i, t->row.new_key);
     i->writeback_flags |= i->writeback_flags & MARK_SAME ? 0 : MARK_ATTRIBUTES;
     if (t->row.obsolete_key.n || (!t->row.publishes && i->base_bytes))
-        writeback_item_set_object(t, old);
+        writeback_item_set_object(t, old, 0);
     else
         writeback_forget_object(i);
     writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
@@ -76,7 +76,8 @@ static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
 static void leave_staging(struct writeback_item *t)
 {
     const struct rec_writeback_object copy = t->at;
-    writeback_item_set_object(t, writeback_item_obsolete(t));
+    assert(writeback_has_twin(t));
+    writeback_item_set_object(t, writeback_item_obsolete(t), t->row.saved_stamp);
     writeback_item_set_obsolete(t, copy);
 }
 
@@ -86,7 +87,7 @@ void writeback_intent_withdraw(struct writeback_item *t, struct writeback_item *
     const bool commits = t->row.condition && !S_ISDIR(i->mode);
     if (t->row.intent == INTENT_MOVE && (partner || commits) && text_equal(t->at.key, t->row.new_key))
         leave_new_key(t, partner ? &partner->inode : NULL);
-    else if (t->row.intent == INTENT_YIELD && i->writeback_flags & MARK_TWIN && t->row.partner &&
+    else if (t->row.intent == INTENT_YIELD && writeback_has_twin(t) && t->row.partner &&
              text_equal(t->at.key, writeback_item_staging(t)))
         leave_staging(t);
     else if (t->row.gone && !i->base_bytes) /* the cache has the whole file, so it can be uploaded again */

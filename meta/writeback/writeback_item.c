@@ -247,8 +247,10 @@ void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_
     t->row.obsolete_mtime_ns = o.mtime_ns;
 }
 
-void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o)
+void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o, uint64_t stamp)
 {
+    t->row.saved_stamp = stamp;
+    t->inode.writeback_flags &= ~(uint32_t)MARK_TWIN;
     t->new_at[0] = '/';
     memcpy(t->new_at + 1, o.key.p, o.key.n);
     t->inode.ufs_at = (struct text){t->new_at, o.key.n + 1};
@@ -256,6 +258,25 @@ void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_ob
     t->inode.ufs_length = o.size;
     t->inode.ufs_mtime_ns = o.mtime_ns;
     t->at = o;
+}
+
+bool writeback_step_keeps_content(const struct writeback_item *t)
+{
+    if (t->row.step == WRITEBACK_COPY)
+        return t->at.key.n && !t->row.source_key.n;
+    return t->row.step == WRITEBACK_UPLOAD && !writeback_is_early(&t->row) && writeback_object_holds(t, t->row.stamp);
+}
+
+/* The mark of a file that has spilled is no evidence: leaders of 0.7 and earlier have set it whatever the content. */
+bool writeback_has_twin(const struct writeback_item *t)
+{
+    return (t->inode.writeback_flags & (MARK_TWIN | MARK_SPILLS)) == MARK_TWIN;
+}
+
+bool writeback_step_restores_twin(const struct writeback_item *t)
+{
+    return writeback_has_twin(t) && t->inode.writeback_flags & MARK_SAME && writeback_step_keeps_content(t) &&
+           text_equal(t->row.key, t->row.obsolete_key);
 }
 
 /* Keeps a row in KEYSPACE_BLOCKER for a large upload, as long as the upload's step lasts. */

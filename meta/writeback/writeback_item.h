@@ -9,6 +9,11 @@
  *      intent           a change of the item's name that the store has to make first (task/writeback_first.c)
  *      obsolete object  a former object of the item, which write-back has yet to overwrite or delete
  *      staging key      a hidden key that holds an item's object for a while (writeback_staging.c)
+ *      stamp            the version of a file's content (writeback_stamp())
+ *
+ * Data is dropped only on evidence that the store has it. An inode gets its object together with the stamp that the
+ * object holds (writeback_item_set_object()). Only these stamps, and no planner's flag, allow write-back to skip a
+ * write, to delete a staging key, or to make a block clean.
  *
  * Each file calls only those on the lines below it:
  *
@@ -102,8 +107,8 @@ enum writeback_mark {
     MARK_UNFINALIZED = 1 << 30, /* the file's content has changed since it was last finalized: writeback_finalize.c */
     /* These marks are used in all modes. */
     MARK_SAME = 2048, /* the inode's step writes the same data and attributes that its object has */
-    /* The obsolete object is an identical copy of the inode's object, unless a deletion that seemed to fail has removed
-     * it. */
+    /* The obsolete object has the stamp and the attributes of the inode's object, unless a deletion that seemed to fail
+     * has removed it. A change of either object clears the mark. Ask writeback_has_twin(). */
     MARK_TWIN = 4096,
     MARK_EMPTIED = 16384,        /* a bucket may show this directory only through keys that are being deleted */
     MARK_CHANGES = 1 << 17,      /* MARK_CHANGE_BITS are valid; otherwise all attributes count as changed */
@@ -193,7 +198,14 @@ struct text writeback_item_staging(struct writeback_item *t);
 struct rec_writeback_object writeback_item_object_at(const struct writeback_item *t, struct text key);
 struct rec_writeback_object writeback_item_obsolete(const struct writeback_item *t);
 void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_object o);
-void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o);
+/* Gives the inode an object that holds the content with this stamp. 0: some older content, or only a part. */
+void writeback_item_set_object(struct writeback_item *t, struct rec_writeback_object o, uint64_t stamp);
+/* Does the item's step write the content that its object holds already? */
+bool writeback_step_keeps_content(const struct writeback_item *t);
+/* Does the obsolete object hold the same content as the inode's object? */
+bool writeback_has_twin(const struct writeback_item *t);
+/* Is the step needless if its key still has the obsolete object? */
+bool writeback_step_restores_twin(const struct writeback_item *t);
 void writeback_item_put_blocker(struct writeback_item *t);
 /*
  * Does the item wait for the lease of a silent worker, or for the *fence*: the time in which a request may still reach
@@ -233,9 +245,14 @@ static inline bool writeback_is_early(const struct meta_writeback_row *row)
 {
     return row->step == WRITEBACK_UPLOAD && !row->stamp && !row->unchecked;
 }
+/* Does the inode's object hold the content with this stamp? A clean file has no other content than its object's. */
+static inline bool writeback_object_holds(const struct writeback_item *t, uint64_t stamp)
+{
+    return t->at.key.n && (!(t->inode.flags & INODE_DIRTY) || t->row.saved_stamp == stamp);
+}
 static inline bool writeback_is_unsaved(const struct writeback_item *t)
 {
-    return !t->at.key.n || (t->inode.flags & INODE_DIRTY && t->row.saved_stamp != writeback_stamp(&t->inode));
+    return !writeback_object_holds(t, writeback_stamp(&t->inode));
 }
 /* Returns the changed attributes as enum writeback_change. Version 0.2 did not record them, so all count as changed. */
 static inline uint8_t writeback_changes(const struct meta_inode *i)

@@ -547,6 +547,9 @@ int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledg
                                 i->ledger_flags & LEDGER_UNFINALIZED || t->row.second_entry || !i->nlink;
     const bool is_there = s.is_stored && text_equal(t->at.key, k->key) && has_attributes && !k->row.writer;
     const uint64_t due = is_there || !s.step ? 0 : ledger_due_ns(l, t, e), now = l->u->now_ns;
+    /* Only an object that holds the entry's version may stand in for an upload. */
+    ledger_assert(l, !s.is_stored || !S_ISREG(i->mode) || writeback_object_holds(t, writeback_stamp(i)) ||
+                         t->row.saved_version_ns == s.version_ns);
     e->row.reason = 0;
     if (!ledger_has_failed(t))
         e->row.flags &= ~(uint32_t)ENTRY_IDLE;

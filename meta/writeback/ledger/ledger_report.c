@@ -114,11 +114,11 @@ static void take_object(struct ledger *l, struct writeback_item *t, struct rec_w
         writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
         t->row.predecessor = 0;
     }
-    writeback_item_set_object(t, o);
+    const bool has_read_file = t->row.step == WRITEBACK_UPLOAD && S_ISREG(i->mode);
+    writeback_item_set_object(t, o, !has_read_file ? t->row.saved_stamp : t->row.step_is_whole ? t->row.stamp : 0);
     t->row.saved_version_ns = t->row.step_version_ns;
-    if (t->row.step != WRITEBACK_UPLOAD || !S_ISREG(i->mode))
+    if (!has_read_file)
         return;
-    t->row.saved_stamp = t->row.step_is_whole ? t->row.stamp : 0;
     i->writeback_bytes = writeback_is_unsaved(t) ? i->writeback_bytes : 0;
     if (writeback_upload_is_intact(t))
         i->ledger_flags &= ~(uint32_t)LEDGER_REPLACED;
@@ -201,7 +201,7 @@ static uint64_t recheck_time(struct writeback_item *t, struct ledger_key *k, con
         k->row.left = !uses;
     }
     if (uses)
-        writeback_item_set_object(t, ledger_key_object(k));
+        writeback_item_set_object(t, ledger_key_object(k), t->row.saved_stamp);
     writeback_item_forget_errors(t);
     t->row.step = 0;
     return writeback_item_front(t);

@@ -24,6 +24,7 @@ int ledger_give_deletion(struct ledger *l, struct ledger_entry *e, struct ledger
                                       .begun_ns = l->u->now_ns};
     ledger_assert(l,
                   k->row.has_object && !k->row.writer && (!ledger_is(e, KINDS_WRITE) || e->row.flags & ENTRY_REMOVED));
+    ledger_assert(l, !ledger_key_user(l, k)); /* no file has its content there any more (rule K3) */
     if (k->directory && l->real)
         task.expect.etag = TEXT(""); /* a real directory must be deleted, even if we only created it implicitly */
     k->row.left = true;

@@ -30,7 +30,6 @@ struct rw_plan {
     uint32_t error;
     struct meta_inode holder; /* the inode that has reserved the wanted key; id 0: none */
     bool inherit; /* we take over the holder's object as our obsolete object. Otherwise the holder must leave the key */
-    bool unsaved; /* the step uploads new content */
     bool early, adopts; /* early: the attempt precedes the close. adopts: an early step becomes an ordinary upload. */
 };
 

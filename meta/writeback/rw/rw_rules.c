@@ -197,9 +197,8 @@ static int plan_write(struct writeback_item *t, struct rw_plan *p)
     /* Copy the old object: while the file is being rewritten, that is its last whole version. */
     if (is_carried && writeback_is_rewritten(t))
         return plan_step(p, WRITEBACK_COPY, t->wanted);
-    p->unsaved = writeback_is_unsaved(t);
     const bool at_hand = !i->base_bytes && (!(i->flags & INODE_HAS_EXTENTS) || t->row.error == CV_ARCHIVED);
-    const bool uploads = p->unsaved || at_hand || i->writeback_flags & MARK_OVERWRITE;
+    const bool uploads = writeback_is_unsaved(t) || at_hand || i->writeback_flags & MARK_OVERWRITE;
     return plan_step(p, uploads ? WRITEBACK_UPLOAD : WRITEBACK_COPY, t->wanted);
 }
 
@@ -289,7 +288,7 @@ static int plan_next(struct writeback_item *t, bool early, struct rw_plan *p)
 
 static bool uploads_file(const struct writeback_item *t, const struct rw_plan *p)
 {
-    return p->step == WRITEBACK_UPLOAD && p->unsaved && !p->holder.id && text_equal(p->key, t->wanted);
+    return p->step == WRITEBACK_UPLOAD && writeback_is_unsaved(t) && !p->holder.id && text_equal(p->key, t->wanted);
 }
 
 static int plan_first_parts(struct writeback_item *t, struct rw_plan *p)
@@ -342,6 +341,9 @@ static void assert_plan(struct writeback_item *t, const struct rw_plan *p)
     } else if (p->action == RW_BEGIN) {
         assert(text_equal(p->key, t->row.obsolete_key.n ? t->row.obsolete_key : t->at.key));
         assert(t->row.obsolete_key.n || t->row.intent || (!writeback_has_name(i) && !writeback_is_read(t->u, i)));
+        /* A staging key may have the only copy of the file's clean blocks, until the file has another object. */
+        assert(!text_equal(p->key, writeback_item_staging(t)) || !writeback_has_name(i) || !i->base_bytes ||
+               t->row.intent || (t->at.key.n && !writeback_is_staged(t)));
     }
 }
 

@@ -41,7 +41,8 @@ static void step_begin(struct writeback_item *t, const struct rw_plan *p, bool l
     t->row.unchecked = false;
     t->row.stamp = p->early ? 0 : writeback_stamp(i);
     t->row.blocker_ns = large ? i->writeback_since_ns : 0;
-    writeback_step_begin(t, p->step, p->key, !p->unsaved && !(i->writeback_flags & MARK_ATTRIBUTES));
+    const bool has_new_content = p->step == WRITEBACK_UPLOAD && writeback_is_unsaved(t);
+    writeback_step_begin(t, p->step, p->key, !has_new_content && !(i->writeback_flags & MARK_ATTRIBUTES));
 }
 
 /* Does the step write a file to its path because a directory above it is being renamed, or that rename is being undone?

@@ -174,6 +174,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     struct writeback_item predecessor;
     char content[INLINE_MAX];
     bool writes = task->step != WRITEBACK_DELETE && !(task->flags & WRITEBACK_CHECK);
+    assert(!(task->flags & WRITEBACK_IF_MISSING) || S_ISDIR(i->mode) || writeback_step_restores_twin(t));
     task->mode = i->mode;
     task->uid = i->uid;
     task->gid = i->gid;
@@ -280,6 +281,7 @@ void writeback_clean_put(struct writeback_item *t, struct wire_list blocks)
 {
     struct meta_inode *i = &t->inode;
     uint8_t key[META_KEY_MAX];
+    assert(!t->at.key.n || writeback_object_holds(t, writeback_stamp(i)));
     if (gets_base(t)) {
         rec_for_each (saved_block, b, &blocks)
             put_no_row(t->u, META_TABLE_extent, key_of(key, meta_key_extent(i->id, b.index, key)));

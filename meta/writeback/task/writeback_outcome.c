@@ -25,6 +25,14 @@ void writeback_obsolete_gone(struct writeback_item *t)
     t->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CONFLICT_REPORTED);
 }
 
+/* Returns the stamp of the content that the step has written. A file that copies another object has no other content. */
+static uint64_t written_stamp(const struct writeback_item *t)
+{
+    if (t->row.step == WRITEBACK_UPLOAD)
+        return t->row.stamp;
+    return t->row.source_key.n ? writeback_stamp(&t->inode) : t->row.saved_stamp;
+}
+
 /*
  * The inode takes the new object even if a program has written the file during the upload. Blocks without an extent row
  * were not written, so they are the same in both objects.
@@ -33,17 +41,14 @@ void writeback_object_written(struct writeback_item *t, struct rec_writeback_obj
 {
     struct meta_inode *i = &t->inode;
     object.key = t->row.key;
-    if (!text_equal(t->at.key, object.key)) {
-        /* This loses no obsolete object: if there was one, the step has overwritten it. */
+    const bool moves = !text_equal(t->at.key, object.key);
+    const bool leaves_twin = moves && i->writeback_flags & MARK_SAME && writeback_step_keeps_content(t);
+    if (moves) /* this loses no obsolete object: if there was one, the step has overwritten it */
         writeback_item_set_obsolete(t, t->at);
-        i->writeback_flags |= i->writeback_flags & MARK_SAME && t->at.key.n ? MARK_TWIN : 0;
-    }
-    writeback_item_set_object(t, object);
+    writeback_item_set_object(t, object, written_stamp(t));
     i->writeback_flags &= ~(uint32_t)(MARK_OVERWRITE | MARK_EMPTIED);
-    if (t->row.step != WRITEBACK_UPLOAD)
-        return;
-    t->row.saved_stamp = t->row.stamp;
-    if (t->row.stamp == writeback_stamp(i))
+    i->writeback_flags |= leaves_twin ? MARK_TWIN : 0;
+    if (t->row.step == WRITEBACK_UPLOAD && t->row.stamp == writeback_stamp(i))
         i->writeback_bytes = 0;
 }
 

@@ -46,7 +46,7 @@ struct rec_writeback_task writeback_pass_task(struct writeback_item *t)
                         (marks & MARK_OVERWRITE || (t->attachment->writeback.last_wins && t->row.conflict));
     struct rec_writeback_task task = writeback_task_of(t);
     task.expect = writeback_item_object_at(t, task.key);
-    if (task.step != WRITEBACK_DELETE && ((marks & MARK_TWIN && marks & MARK_SAME) || marks & MARK_EMPTIED))
+    if (writeback_step_restores_twin(t) || (task.step != WRITEBACK_DELETE && marks & MARK_EMPTIED))
         task.flags |= WRITEBACK_IF_MISSING;
     return task;
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Writers in a cache that is full of unsaved data.
-# run-bats: 100 s, long
+# run-bats: 130 s, long
 load ../lib
 load ../s3
 load ../writeback
@@ -82,6 +82,31 @@ is_blocked() { # NAME
     saved
     until_ok 10 keys_are f
     s3_get data f | cmp - good
+}
+
+# The upload rate makes a spill outlast max_dirty_age, so the open file is overdue when the spill ends.
+overdue_spill_arrives() { # MIB [OPERAND of dd...]
+    attach --rw --param max_dirty_age=2s
+    c config set worker.upload_rate=16MiB
+    random_mib good "$1"
+    timeout 100 dd if=good of=m/f bs=1M status=none "${@:2}"
+    saved
+    s3_get data f | cmp - good
+    cmp m/f good
+    until_ok 10 keys_are f
+}
+
+@test "with --rw, a file that is overwritten in place arrives whole although it spills and is overdue" {
+    capacity=64MiB up
+    s3_start data
+    head -c 76M /dev/zero | s3_put data f -
+    overdue_spill_arrives 76 conv=notrunc,fsync
+}
+
+@test "with --rw, a new file arrives whole although it spills twice and is overdue" {
+    capacity=64MiB up
+    s3_start data
+    overdue_spill_arrives 130
 }
 
 @test "a file that fills the cache before its first commit goes on" {
