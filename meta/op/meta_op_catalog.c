@@ -274,7 +274,7 @@ static int read_object(struct run *u, uint64_t directory, struct text name, stru
 static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
 {
     struct catalog_path p; /* The struct is not cleared, to save time: a request has hundreds of short paths. */
-    uint8_t bytes[CATALOG_STATE_SIZE];
+    uint8_t bytes[CATALOG_STATE_SIZE] = {0};
     struct rec_catalog_path_state state = {index, key_of(bytes, sizeof(bytes))};
     p.refused = false;
     p.count = 0;
