@@ -204,6 +204,7 @@ struct meta {
     /* The directories whose listing was speculative; UINT64_MAX: their earlier listings were too. */
     struct fresh guessed;
     struct fresh took;          /* directories whose listing takes long, with its duration in place of a time */
+    struct fresh conflicts;     /* when a close or fsync first reported a file's write conflict (rw_conflict.c) */
     uint16_t forgettings[1024]; /* how often cv free --names has forgotten names, by directory */
     uint32_t attachment_next, attachment_limit; /* the next attachment's id: with uncommitted changes, and committed */
 

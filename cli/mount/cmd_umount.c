@@ -286,6 +286,9 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
         *ret_unsaved = true;
         return CLI_OK;
     }
+    if (r == -ENOTEMPTY && attachment->mode == ATTACHMENT_CACHE)
+        return cli_fail(cli, r, "cv trash list; then cv trash restore --to, or cv trash purge",
+                        "detach :%s, whose trash has files that lost a write conflict", path);
     if (r == -ENOTEMPTY)
         return cli_fail(cli, r, "--wait, which purges it; cv trash list shows what it holds",
                         "detach :%s with files in its trash", path);

@@ -164,6 +164,9 @@ static int set_keep(struct trash *t, const char *typed, uint64_t keep_ms)
     int status = trash_attachment(t, &attachment);
     if (status != CLI_OK)
         return status;
+    if (attachment.mode == ATTACHMENT_CACHE)
+        return cli_fail(t->cli, -EOPNOTSUPP, "only the modes fs and scratch keep removed files; cv mount lists them",
+                        "change the trash of :%s", t->path);
     if (!text_equal(attachment.path, text_of(t->path)))
         return cli_usage(t->cli, "this counts for a whole attachment: name :" TEXT_FMT, TEXT_ARG(attachment.path));
     if ((unit_is_missing(typed) || unit_resembles_months(typed)) &&
@@ -187,7 +190,7 @@ static int show_keep(struct trash *t)
     struct out *o cleanup(out_free_p) = out_table(columns, array_size(columns));
     rec_for_each (attachment, attachment, &t->attachments.attachments) {
         uint64_t keep_ms = 0;
-        if (!trash_concerns(t, &attachment))
+        if (!trash_concerns(t, &attachment) || attachment.mode == ATTACHMENT_CACHE)
             continue;
         const int status = query_keep(t, &attachment, &keep_ms);
         if (status != CLI_OK)

@@ -13,7 +13,7 @@
 #include "cli/rpc/paths.h"
 #include "wire/meta_flags.h"
 
-#define NO_TRASH "only attachments in the modes fs and scratch have a trash; cv mount lists them"
+#define NO_TRASH "only attachments in the modes fs and scratch, and with --rw, have a trash; cv mount lists them"
 
 int trash_read_flags(struct trash *t)
 {
@@ -73,7 +73,7 @@ int trash_path(struct cli *cli, const char *argument, char out[PATH_MAX])
 
 bool trash_concerns(const struct trash *t, const struct rec_attachment *m)
 {
-    return m->mode != ATTACHMENT_CACHE &&
+    return (m->mode != ATTACHMENT_CACHE || m->flags & ATTACHMENT_WRITEBACK) &&
            (path_is_within(text_of(t->path), m->path) || path_is_within(m->path, text_of(t->path)));
 }
 

@@ -14,6 +14,8 @@
 #include "master/core/master_metrics.h"
 #include "master/writeback/master_orphan_keys.h"
 #include "master/writeback/sync_db.h"
+#include "meta/meta_path.h"
+#include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"
 
 /* The pages of one attachment's queue that a tick reads, so a long queue takes several seconds. */
@@ -31,6 +33,8 @@ struct pass {
     _Atomic uint64_t oldest_ns;
     char blocked_key[KEY_SIZE]; /* the key of the first blocked inode; under the lock */
     bool met_blocked;
+    /* The path of the oldest file in the trash that has lost a write conflict, or empty; under the lock. */
+    char conflicted[KEY_SIZE];
 };
 
 struct master_writeback {
@@ -120,6 +124,43 @@ static void check_attachment(struct master_writeback *m, struct pass *p,
     m->db_current &= !attachment->pending;
 }
 
+static bool is_rw(struct master_writeback *m, uint32_t attachment)
+{
+    struct meta_attachment_row row;
+    master_core_read_lock(m->core);
+    const bool found = meta_attachment_find(m->core->meta, attachment, &row) && row.mode == ATTACHMENT_CACHE;
+    master_core_unlock(m->core);
+    return found;
+}
+
+/* Builds the path of a file in the trash. That is only its name if its directory is removed or not in memory. */
+static void path_in_trash(struct master_writeback *m, const struct rec_trash_entry *e, char path[KEY_SIZE])
+{
+    char bytes[KEY_SIZE];
+    uint32_t budget = 0;
+    bool whole;
+    master_core_read_lock(m->core);
+    const struct text directory = meta_path(m->core->meta, e->parent, bytes, sizeof(bytes), &budget, &whole);
+    master_core_unlock(m->core);
+    snprintf(path, KEY_SIZE, "%s" TEXT_FMT TEXT_FMT, whole ? ":" : "", TEXT_ARG(directory), TEXT_ARG(e->name));
+}
+
+/* Looks for files that have lost a write conflict. With --rw, the trash has no others. */
+static void check_conflicts(struct master_writeback *m, struct pass *p, uint32_t attachment)
+{
+    char path[KEY_SIZE] = "";
+    if (is_rw(m, attachment)) {
+        struct rec_trash_entry oldest;
+        if (query_core(m, MSG_trash_list, &(struct msg_trash_list){.attachment = attachment, .from_ns = 1}) < 0)
+            return;
+        if (wire_list_next(rec_trash_entry_desc(), &m->request.response.trash_list.entries, &oldest))
+            path_in_trash(m, &oldest, path);
+    }
+    pthread_mutex_lock(&m->lock);
+    memcpy(p->conflicted, path, sizeof(path));
+    pthread_mutex_unlock(&m->lock);
+}
+
 static void note_db(struct master_writeback *m, int r)
 {
     if (r < 0 && r != m->error)
@@ -135,6 +176,9 @@ static void tick(struct master_writeback *m, struct wire_list reports)
     bool changed = renew_summary(m), lost = m->db && sync_db_is_lost(m->db);
     const struct wire_list attachments = wire_list_of(&m->summary, m->attachment_count);
     master_orphan_keys_advance(&m->orphan_keys, &attachments, &m->request);
+    struct pass *p = m->passes;
+    rec_for_each (writeback_attachment, attachment, &attachments)
+        check_conflicts(m, p++, attachment.attachment);
     if (m->db_current && !changed && !lost && !reports.count)
         return;
     if (lost)
@@ -142,7 +186,7 @@ static void tick(struct master_writeback *m, struct wire_list reports)
     bool wanted =
         m->attachment_count || access(m->path, F_OK) == 0; /* a former leader must mark its file as outdated */
     int r = !m->db && wanted ? sync_db_open(m->path, sync_db_migrations, &m->db) : 0;
-    struct pass *p = m->passes;
+    p = m->passes;
     m->db_current = true;
     if (m->db)
         sync_db_begin(m->db, master_core_leads(m->core), clock_wall_ns());
@@ -256,7 +300,8 @@ static bool is_held_back(const struct rec_writeback_attachment *attachment)
 struct problems {
     struct buf *list;
     uint32_t count;
-    const struct pass *pass; /* the scan of the next attachment's upload queue; NULL: the caller gets no paths */
+    const struct pass *pass; /* the scan of the next attachment's upload queue */
+    bool paths;              /* the caller may see the paths of files */
     const struct master_orphan_keys *orphan_keys;
 };
 
@@ -273,12 +318,17 @@ static void add_problem(struct problems *p, const struct rec_writeback_attachmen
 static void add_problems(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms)
 {
     struct problems *p = arg;
-    const char *key = p->pass ? (p->pass++)->blocked_key : "";
+    const struct pass *pass = p->pass++;
+    const char *key = p->paths ? pass->blocked_key : "";
     char detail[128 + KEY_SIZE];
     snprintf(detail, sizeof(detail), "objects that cannot be written: %" PRIu64 "%s%s; see cv sync errors",
              attachment->blocked, *key ? ", such as " : "", key);
     if (attachment->blocked)
         add_problem(arg, attachment, "UNSAVED_BLOCKED", detail);
+    snprintf(detail, sizeof(detail), "the trash has the only copy of %s; see cv trash list, then restore --to or purge",
+             p->paths ? pass->conflicted : "a file");
+    if (*pass->conflicted)
+        add_problem(arg, attachment, "WRITE_CONFLICT", detail);
     snprintf(detail, sizeof(detail), "%schanges that wait: %" PRIu64 "; to save them: cv sync resume",
              attachment->paused == WRITEBACK_RESTORED ? "the namespace went back to an earlier state; " : "",
              attachment->pending);
@@ -297,7 +347,7 @@ static void add_problems(void *arg, const struct rec_writeback_attachment *attac
 
 uint32_t master_writeback_problems(struct master_writeback *m, bool paths, struct buf *list)
 {
-    struct problems p = {list, 0, paths ? m->passes : NULL, &m->orphan_keys};
+    struct problems p = {list, 0, m->passes, paths, &m->orphan_keys};
     master_writeback_each(m, add_problems, &p);
     return p.count;
 }
@@ -312,9 +362,20 @@ static void add_gauges(void *arg, const struct rec_writeback_attachment *attachm
     g->unsaved_old += is_overdue(attachment, age_ms);
 }
 
+static int64_t count_conflicted(struct master_writeback *m)
+{
+    int64_t count = 0;
+    pthread_mutex_lock(&m->lock);
+    for (uint32_t n = 0; n < m->attachment_count; n++)
+        count += m->passes[n].conflicted[0] != '\0';
+    pthread_mutex_unlock(&m->lock);
+    return count;
+}
+
 void master_writeback_gauges(struct master_writeback *m, struct master_gauges *g)
 {
     g->unsaved_objects = g->unsaved_bytes = g->unsaved_blocked = g->unsaved_paused = g->unsaved_old = 0;
     master_writeback_each(m, add_gauges, g);
+    g->write_conflicts = count_conflicted(m);
     g->stray_keys = (int64_t)master_orphan_keys_total(&m->orphan_keys);
 }

@@ -8,6 +8,7 @@
  *   here, and has only grown there    the inode gets the new length (attachment/object_growth.h)
  *   here, another object              a new inode takes the name, and the old one is unlinked
  *   changed or created here           left alone and counted: an import does not decide whose content wins
+ *   open for writing, another object  the same, or else the later writes would go to a file without a name
  *   here, confirmed by a later query  left alone: this result is outdated
  *   here as a directory               left alone by a query that has only looked for an object
  *   here, gone there (a sweep)        removed, if it came from there and was not changed here
@@ -113,7 +114,8 @@ static bool yields_to_directory(const struct meta_inode *i, const struct meta_im
 static bool may_go(const struct import *m, const struct meta_inode *i, const struct meta_import_name *n)
 {
     const bool is_truth = m->truth && !(n && yields_to_directory(i, n));
-    return i->ufs_at.n && !(i->flags & INODE_DIRTY) && !is_truth &&
+    const bool has_writer = n && !n->gone && writeback_has_writers(m->u, i);
+    return i->ufs_at.n && !(i->flags & INODE_DIRTY) && !is_truth && !has_writer &&
            writeback_is_settled(m->u, i, m->what->requested_ns);
 }
 

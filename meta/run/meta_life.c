@@ -9,6 +9,7 @@
 #include "meta/access/meta_subtree.h"
 
 #define SLOW_LISTING_SLOTS 4096u
+#define CONFLICT_SLOTS     4096u
 
 #define OVERLAY_BUCKETS (1u << 14)
 
@@ -147,6 +148,8 @@ int meta_new(const struct meta_options *o, const struct meta_base *base, struct 
     if (r == 0)
         r = fresh_init(&m->took, SLOW_LISTING_SLOTS);
     if (r == 0)
+        r = fresh_init(&m->conflicts, CONFLICT_SLOTS);
+    if (r == 0)
         r = load(m, base);
     if (r == 0 && !(m->delta = delta_new(m->state.applied)))
         r = -ENOMEM;
@@ -178,6 +181,7 @@ struct meta *meta_free(struct meta *m)
     fresh_fini(&m->looked_up);
     fresh_fini(&m->guessed);
     fresh_fini(&m->took);
+    fresh_fini(&m->conflicts);
     used_fini(&m->forgetting.used);
     used_fini(&m->forgetting.shown);
     mounted_fini(&m->forgetting.mounted);

@@ -21,7 +21,11 @@ struct text trash_key(uint32_t attachment, uint64_t removed_ns, uint8_t key[TRAS
 uint64_t trash_keep_ns(const struct run *u, uint32_t attachment)
 {
     const struct registry_row *k = attachment ? registry_find(&u->m->attachments, attachment) : NULL;
-    return k && k->now && !u->m->full ? k->attachment.trash_ms * MS_NS : 0;
+    if (!k || !k->now)
+        return 0;
+    if (k->attachment.mode == ATTACHMENT_CACHE)
+        return TRASH_KEEP_MAX_MS * MS_NS;
+    return u->m->full ? 0 : k->attachment.trash_ms * MS_NS;
 }
 
 void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns)
@@ -39,11 +43,26 @@ static bool is_only_in_store(const struct run *u, const struct meta_inode *i)
            registry_find(&u->m->attachments, i->attachment)->attachment.flags & ATTACHMENT_TRASH_IN_CACHE;
 }
 
-int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct text name)
+static void put_entry(struct run *u, struct meta_inode *i, const struct meta_trash_row *row)
 {
     uint8_t key[TRASH_KEY_BYTES], value[META_TRASH_MAX];
+    const struct text encoded = key_of(value, meta_trash_encode(row, value));
+    i->nlink = 0;
+    i->flags |= INODE_ORPHAN;
+    i->ctime_ns = inode_time(u);
+    i->trashed_ns = u->now_ns++; /* the time is a unique key, and one request may remove several files */
+    put_inode(u, i);
+    put_row(u, META_TABLE_trash, trash_key(i->attachment, i->trashed_ns, key), encoded);
+    if (row->has_blocks)
+        put_row(u, META_TABLE_trash, trash_key(TRASH_WITH_BLOCKS, i->trashed_ns, key), encoded);
+    quota_await_close(u, i);
+    trash_expect(u, i->attachment, i->trashed_ns);
+}
+
+int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct text name)
+{
     bool for_good = u->q->op->has_head && u->q->message.head.flags & OP_NO_TRASH;
-    if (for_good || i->flags & INODE_STAGED || !trash_keep_ns(u, i->attachment) ||
+    if (for_good || i->flags & INODE_STAGED || is_cached(u, i->attachment) || !trash_keep_ns(u, i->attachment) ||
         (i->nlink > 1 && !S_ISDIR(i->mode)) || is_only_in_store(u, i))
         return drop_link(u, i);
     bool may_be_open = handle_any(&u->m->sessions, i->id) || u->m->sessions.unreported;
@@ -54,18 +73,14 @@ int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct
         .has_blocks = S_ISREG(i->mode) && (i->flags & INODE_HAS_EXTENTS || may_be_open),
         .name = name,
     };
-    const struct text encoded = key_of(value, meta_trash_encode(&row, value));
-    i->nlink = 0;
-    i->flags |= INODE_ORPHAN;
-    i->ctime_ns = inode_time(u);
-    i->trashed_ns = u->now_ns++; /* the time is a unique key, and one request may remove several files */
-    put_inode(u, i);
-    put_row(u, META_TABLE_trash, trash_key(i->attachment, i->trashed_ns, key), encoded);
-    if (row.has_blocks)
-        put_row(u, META_TABLE_trash, trash_key(TRASH_WITH_BLOCKS, i->trashed_ns, key), encoded);
-    quota_await_close(u, i);
-    trash_expect(u, i->attachment, i->trashed_ns);
+    put_entry(u, i, &row);
     return LINK_ORPHAN;
+}
+
+/* The entry lacks has_blocks, so a full cache does not find it. */
+void trash_keep_conflicted(struct run *u, struct meta_inode *i, uint64_t parent, struct text name)
+{
+    put_entry(u, i, &(struct meta_trash_row){.inode = i->id, .parent = parent, .removed_by = i->uid, .name = name});
 }
 
 void trash_take_out(struct run *u, struct meta_inode *i, bool has_blocks)

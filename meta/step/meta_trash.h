@@ -7,6 +7,9 @@
  * The table is sorted by attachment and time. An entry that may have blocks stands there a second time, under
  * attachment 0, so that a full cache finds the oldest of all attachments without reading past small files.
  *
+ * With --rw, the trash has only the files that have lost a write conflict (rw_conflict.c). No user has removed those, so
+ * neither time nor a lack of space releases them.
+ *
  *      meta_op_trash.c  listing, restoring, purging, expiry
  *      meta_trash.c     the rows
  */
@@ -23,13 +26,15 @@
 
 struct text trash_key(uint32_t attachment, uint64_t removed_ns, uint8_t key[TRASH_KEY_BYTES]);
 
-/* How long the attachment keeps removed files. 0 if it is gone, and while the master's disk is full. */
+/* How long the attachment keeps its entries. 0 if it is gone; except with --rw, also while the master's disk is full. */
 uint64_t trash_keep_ns(const struct run *u, uint32_t attachment);
 /* Schedule a pass over the trash for when this entry expires. */
 void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns);
 
 /* drop_link() for a name that a user removes. Reserve: that of drop_link(), TRASH_ROWS and TRASH_BYTES. */
 int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct text name);
+/* Like trash_drop_link(), for a file that has lost a write conflict. */
+void trash_keep_conflicted(struct run *u, struct meta_inode *i, uint64_t parent, struct text name);
 
 /* Take an inode out of the trash. The caller puts its row. */
 void trash_take_out(struct run *u, struct meta_inode *i, bool has_blocks);

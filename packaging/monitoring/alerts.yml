@@ -188,6 +188,13 @@ groups:
         annotations:
           summary: changes cannot be saved to their bucket
           description: Run "cv health" for the action, and "cv health explain UNSAVED_BLOCKED" for the cause.
+      - alert: CurvineWriteConflict
+        expr: max by (cluster) (curvine_master_write_conflicts and curvine_master_leading == 1) > 0
+        for: 5m
+        labels: {severity: warning, code: WRITE_CONFLICT}
+        annotations:
+          summary: a written file has lost a conflict
+          description: Run "cv health" for the action, and "cv health explain WRITE_CONFLICT" for the cause.
       - alert: CurvineUnsavedPaused
         expr: max by (cluster) (curvine_master_unsaved_paused and curvine_master_leading == 1) > 0
         for: 5m

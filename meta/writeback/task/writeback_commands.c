@@ -90,6 +90,8 @@ static int note_conflict_reported(struct writeback_item *t)
     int r = writeback_item_reserve(t->u, 0);
     if (r < 0)
         return r;
+    if (fresh_at(&t->u->m->conflicts, t->inode.id) < t->inode.writeback_since_ns)
+        fresh_note(&t->u->m->conflicts, t->inode.id, t->u->now_ns);
     t->inode.writeback_flags |= MARK_CONFLICT_REPORTED;
     writeback_item_put(t, t->inode.writeback_due_ns, false);
     return 0;

@@ -112,28 +112,80 @@ END
     until_ok 20 grep -q mapped s3.data/data/f
 }
 
-@test "after a reported conflict the mount shows the other object, which a program can then replace" {
+# Writes "ours" to a file, while another program writes its object.
+lose_race() { # KEY [FLAG of open]
+    { until [ -e opened ]; do sleep 0.02; done; echo theirs | s3_put data "$1" -; rm opened; } &
+    run -1 python3 -c 'import os, sys, time
+f = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT | getattr(os, sys.argv[2]))
+open("opened", "w").close()
+while os.path.exists("opened"): time.sleep(0.02)
+os.write(f, b"ours\n"); os.close(f)' "m/$1" "${2:-O_TRUNC}"
+    has "Stale file handle"
+}
+
+health_has() {
+    [[ $(c health --json) == *"$1"* ]]
+}
+
+@test "after a reported conflict the mount shows the other object, and the trash keeps our file until a user decides" {
     s3_start data
+    echo first | s3_put data appended -
     attach --rw --param max_staleness=1h
     echo ours >ours
     for key in known unreported; do cp ours m/$key; done
-    for key in known unknown unreported; do echo theirs | s3_put data $key -; done
-    for key in known unknown known; do
-        run -1 cp ours m/$key
-        has "Stale file handle"
-    done
+    cat m/appended
+    lose_race known
+    lose_race unknown
+    lose_race appended O_APPEND
+    echo theirs | s3_put data unreported -
     python3 -c 'import os; os.truncate("m/unreported", 2)'
-    until_ok 20 count_is blocked 3
+    until_ok 20 count_is blocked 4
     c mount update :/s --param max_staleness=1s
-    until_ok 90 eval '[ "$(cat m/known m/unknown | xargs)" = "theirs theirs" ]'
+    until_ok 90 eval '[ "$(cat m/known m/unknown m/appended | xargs)" = "theirs theirs theirs" ]'
     [ "$(cat m/unreported)" = ou ]
-    [ "$(cat s3.data/data/{known,unknown,unreported} | xargs)" = "theirs theirs theirs" ]
+    rm m/unreported
+    until_ok 20 health_has WRITE_CONFLICT
+    run -3 c health
+    [[ $output =~ :/s/(known|unknown|appended) ]]
+    c umount m
+    run -1 c umount --wait :/s
+    has "write conflict"
+    c mount :/s m
+    run -1 c trash keep :/s 1h
+    c fsck
+
+    c trash restore :/s/known --to :/s/known.ours
+    c trash restore :/s/appended --to :/s/appended.ours
+    c trash purge :/s/unknown
+    saved
+    [ "$(cd s3.data/data && cat known.ours appended.ours | xargs)" = "ours first ours" ]
+    [ "$(cat s3.data/data/{known,unknown,appended,unreported} | xargs)" = "theirs theirs theirs theirs" ]
+    until_ok 20 eval '! health_has WRITE_CONFLICT'
     for key in known unknown; do
         cp ours m/$key
         s3_get data $key | cmp - ours
     done
-    until_ok 20 count_is pending 1
+    rm m/known
+    [ "$(c trash list --json | jq length)" = 0 ]
     c fsck
+}
+
+@test "a file that was open for long can be renamed after its conflict, and no listing takes its name before" {
+    s3_start data
+    for key in early late; do echo first | s3_put data $key -; done
+    attach --rw --param max_staleness=3s
+    exec 5>m/early 6>>m/late
+    cat m/late
+    for key in early late; do echo theirs | s3_put data $key -; done
+    echo witness | s3_put data witness -
+    until_ok 20 eval 'ls m | grep -q witness'
+    echo ours >&6
+    exec 5>&- 6>&-
+    until_ok 20 count_is blocked 2
+    mv m/early m/early.ours
+    [ "$(cat m/late | xargs)" = "first ours" ]
+    [ ! -s s3.data/data/early.ours ]
+    [ "$(cat s3.data/data/{early,late} | xargs)" = "theirs theirs" ]
 }
 
 @test "a change of names that the bucket refuses fails, and changes nothing" {
