@@ -72,10 +72,17 @@ static void on_query_done(struct rpc_call *call, int result, const struct rpc_fr
     query_end(a, result);
 }
 
+/* Returns NULL also if the worker has left the map, since it then has no address. */
+static struct client_worker *worker_in_map(const struct worker_query *a)
+{
+    struct client_worker *w = client_worker_find(a->cv, a->worker);
+    return w && w->address ? w : NULL;
+}
+
 static void query_send(struct worker_query *a)
 {
     struct curvine *cv = a->cv;
-    struct client_worker *w = client_worker_find(cv, a->worker);
+    struct client_worker *w = worker_in_map(a);
     bool late = clock_ns() >= a->deadline_ns;
     if (cv->state == CLIENT_CLOSING || a->cancelled || (late && !w)) {
         query_end(a, late ? -CV_DEADLINE : -CV_CANCELLED);
@@ -109,7 +116,7 @@ static void on_query_job(struct loop_job *job)
 {
     const struct worker_queries *all = container_of(job, struct worker_queries, job);
     for (struct worker_query *a = all->each, *end = a + all->count; a < end; a++) {
-        if (!client_worker_find(a->cv, a->worker)) /* the worker may be newer than our map */
+        if (!worker_in_map(a)) /* the worker may be newer than our map */
             a->cv->content->map_stale = true;
         query_send(a);
     }

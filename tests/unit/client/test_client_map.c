@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A client's map of the workers, fed by the master's own table. It connects to none of them. */
 #include "client/content/client_content.h"
+#include "client/rpc/client_query.h"
 #include "tests/unit/client/client_data.h"
 #include "tests/unit/master/worker_table.h"
 
@@ -42,6 +43,12 @@ TEST(a_change_of_one_worker_brings_only_its_part_of_the_map_and_the_others_stay)
     master_workers_set_duty(table, 7, WORKER_REMOVED);
     until(loop_call(cv->loop, count_up, cv) == TABLE_WORKERS - 1);
     ck_assert_uint_eq(entries_sent, part - 1);
+
+    /* A job may still have a block for the worker that has left. */
+    struct buf body cleanup(buf_fini) = {};
+    ck_assert_int_eq(client_query_worker(cv, 7, MSG_held_inodes, msg_held_inodes_desc(), &(struct msg_held_inodes){},
+                                         NULL, 0, 30000, &body),
+                     -CV_NO_WORKER);
     curvine_close(cv);
     rig_stop(&rig);
     master_workers_free(table);
