@@ -327,8 +327,9 @@ static bool may_gather(const struct client_io *io)
     const struct client_inode *in = io->inode;
     const struct client_gather *g = &in->writer->gather;
     const struct curvine_request *q = io->request;
-    bool plain = !(q->file->flags & (O_APPEND | O_DSYNC | O_DIRECT)) && q->flags != CURVINE_WRITE_AT_END &&
-                 q->value.n <= BUFFER_BYTES;
+    /* On a mount, a write at the end means that fcntl(2) has set O_APPEND. Elsewhere it is an ordinary stream's. */
+    bool has_append = q->file->flags & O_APPEND || (q->flags == CURVINE_WRITE_AT_END && in->cv->mount_point);
+    bool plain = !has_append && !(q->file->flags & (O_DSYNC | O_DIRECT)) && q->value.n <= BUFFER_BYTES;
     bool alone = in->writer->lease.end == UINT64_MAX && !(in->layout.flags & LAYOUT_SHARED) && !in->had_locks;
     bool next = io->order.prev == (g->count ? &last_buffer(g)->io.order : &in->pending.writes) &&
                 io->order.next == &in->pending.writes && io->position == client_size(in);

@@ -326,15 +326,17 @@ NATIVE(jint, readDirect, jlong file, jlong offset, jobject buffer, jint from, ji
     return p ? (jint)curvine_pread(POINTER(file), p + from, (size_t)length, (uint64_t)offset) : -EINVAL;
 }
 
-NATIVE(jint, write, jlong file, jlong offset, jbyteArray array, jint from, jint length)
+/* The file has no O_APPEND, because write-back would take it for a log, and upload it unfinished after a crash. */
+NATIVE(jint, append, jlong cv, jlong file, jbyteArray array, jint from, jint length)
 {
     jint n = length < COPY_BYTES_MAX ? length : COPY_BYTES_MAX;
     jbyte *p = malloc((size_t)n);
     if (!p)
         return -ENOMEM;
     JNI(GetByteArrayRegion, array, from, n, p);
-    jint r =
-        (*env)->ExceptionCheck(env) ? -EINVAL : (jint)curvine_pwrite(POINTER(file), p, (size_t)n, (uint64_t)offset);
+    struct curvine_request q = {
+        .op = CURVINE_WRITE, .file = POINTER(file), .flags = CURVINE_WRITE_AT_END, .value = {(char *)p, (uint32_t)n}};
+    jint r = (*env)->ExceptionCheck(env) ? -EINVAL : curvine_run(POINTER(cv), &q);
     free(p);
     return r;
 }

@@ -315,7 +315,7 @@ public class CurvineFileSystem extends FileSystem {
     }
 
     private FSDataOutputStream writer(OpenFile file, String name, long offset, boolean syncsAtClose) throws IOException {
-        return writer(new CurvineOutputStream(this, namespace.session, file, name, offset, syncsAtClose, null), offset);
+        return writer(new CurvineOutputStream(this, namespace.session, file, name, syncsAtClose, null), offset);
     }
 
     private FSDataOutputStream writer(CurvineOutputStream stream, long offset) throws IOException {
@@ -364,7 +364,7 @@ public class CurvineFileSystem extends FileSystem {
         if (!flags.contains(CreateFlag.APPEND) && namespace.isBucketFirst(name)) {
             create.pathFlags = makesParents ? Request.PARENTS | Request.PREFIXES : 0;
             Draft draft = namespace.draft(name, create, flags.contains(CreateFlag.OVERWRITE), umask() & ~0300);
-            return writer(new CurvineOutputStream(this, namespace.session, draft.file, name, 0, syncs, draft), 0);
+            return writer(new CurvineOutputStream(this, namespace.session, draft.file, name, syncs, draft), 0);
         }
         int result = flags.contains(CreateFlag.CREATE) ? namespace.run(create) : Errors.EEXIST;
         if (result == Errors.ENOENT && makesParents) {

@@ -25,18 +25,15 @@ final class CurvineOutputStream extends OutputStream implements Syncable, Stream
     // The monitor guards these.
     private byte[] buffer = new byte[0];
     private int buffered;
-    private long offset;
     private IOException failure;
     private boolean closed;
 
-    CurvineOutputStream(CurvineFileSystem owner, Session session, OpenFile file, String path, long offset, boolean syncsAtClose,
-            Draft draft) {
+    CurvineOutputStream(CurvineFileSystem owner, Session session, OpenFile file, String path, boolean syncsAtClose, Draft draft) {
         this.draft = draft;
         this.owner = owner;
         this.session = session;
         this.file = file;
         this.path = path;
-        this.offset = offset;
         this.syncsAtClose = syncsAtClose;
     }
 
@@ -57,11 +54,7 @@ final class CurvineOutputStream extends OutputStream implements Syncable, Stream
     private void send(byte[] bytes, int from, int count) throws IOException {
         try {
             for (int done = 0; done < count;) {
-                int start = from + done;
-                int rest = count - done;
-                int written = file.call("write", handle -> Native.write(handle, offset, bytes, start, rest));
-                offset += written;
-                done += written;
+                done += file.append(bytes, from + done, count - done);
             }
         } catch (IOException e) {
             failure = e;

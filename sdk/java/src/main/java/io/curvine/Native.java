@@ -70,7 +70,7 @@ final class Native {
 
     static native int readDirect(long file, long offset, ByteBuffer buffer, int from, int length);
 
-    static native int write(long file, long offset, byte[] array, int from, int length);
+    static native int append(long cv, long file, byte[] array, int from, int length);
 
     static native int release(long file);
 

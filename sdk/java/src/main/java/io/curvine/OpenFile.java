@@ -66,6 +66,11 @@ final class OpenFile implements Content {
         });
     }
 
+    /** Writes behind what any writer has written. Returns the number of bytes, which may be less than length. */
+    int append(byte[] bytes, int from, int length) throws IOException {
+        return call("write", file -> Native.append(handle.session.handle, file, bytes, from, length));
+    }
+
     @Override
     public void setReadAhead(boolean on) throws IOException {
         Request request = new Request(Request.ADVISE);

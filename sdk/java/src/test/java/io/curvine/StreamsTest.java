@@ -108,6 +108,23 @@ class StreamsTest extends InDirectory {
     }
 
     @Test
+    void theCreatorDoesNotOverwriteWhatAnotherTaskHasAppended() throws IOException {
+        for (int size : new int[] {10, 300_000}) {
+            Path path = at("log" + size);
+            byte[] content = noise(3 * size);
+            try (FSDataOutputStream first = fs.create(path)) {
+                first.write(content, 0, size);
+                first.hsync();
+                try (FileSystem other = Cluster.connectApart(); FSDataOutputStream second = other.append(path)) {
+                    second.write(content, size, size);
+                }
+                first.write(content, 2 * size, size);
+            }
+            assertArrayEquals(content, get(fs, path));
+        }
+    }
+
+    @Test
     void overwritingLeavesTheOldFileToItsReadersAndWriters() throws IOException {
         Path path = put("file", noise(200_000));
         try (FSDataInputStream reader = fs.open(path); FSDataOutputStream late = fs.append(path)) {
