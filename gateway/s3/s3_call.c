@@ -108,6 +108,8 @@ static void put_error(struct call *c, int r)
     struct buf *out = &c->x->body;
     put(out, "<Error>");
     call_put_fault(c, r, out);
+    for (size_t i = 0; i < array_size(c->fault.details); i++)
+        xml_put(out, c->fault.details[i].name, c->fault.details[i].value);
     xml_put(out, "Resource", c->x->raw_path);
     xml_put(out, "RequestId", c->x->id);
     put(out, "</Error>");

@@ -2,9 +2,12 @@
 /* The S3 error codes, and how libcurvine errors map to them (s3_fault.h). */
 #include "gateway/s3/s3_fault.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
+#include "base/cleanup.h"
 #include "base/error.h"
 
 static const struct {
@@ -33,6 +36,17 @@ void s3_fault_set(struct s3_fault *f, enum s3_code code, const char *format, ...
     vsnprintf(f->message, sizeof(f->message), format, args);
     va_end(args);
     f->code = code;
+    memset(f->details, 0, sizeof(f->details));
+}
+
+int s3_fault_add(struct s3_fault *f, const char *name, const char *value)
+{
+    size_t n = 0;
+    while (n < array_size(f->details) && f->details[n].name)
+        n++;
+    assert(n < array_size(f->details));
+    f->details[n] = (struct s3_detail){name, value};
+    return -S3_REFUSED;
 }
 
 static enum s3_code code_of(int r)

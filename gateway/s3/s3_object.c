@@ -268,8 +268,10 @@ int place_find_bucket(struct call *c, struct place *at)
 {
     struct curvine_request q = {.op = CURVINE_LOOKUP, .path = at->bucket_path};
     int r = files_run_as(c->cv, OP_MAY_BE_OLD, &q);
-    if (files_is_missing(r) || (r == 0 && !S_ISDIR(q.attr.mode)))
-        return refuse(c, NoSuchBucket, "there is no directory :%s", at->bucket_path);
+    if (files_is_missing(r) || (r == 0 && !S_ISDIR(q.attr.mode))) {
+        s3_fault_set(&c->fault, S3_NoSuchBucket, "there is no directory :%s", at->bucket_path);
+        return s3_fault_add(&c->fault, "BucketName", at->bucket);
+    }
     at->bucket_attr = q.attr;
     if (r == 0)
         place_escape(c, at);

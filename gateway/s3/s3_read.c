@@ -16,7 +16,10 @@
 
 int s3_need_object(struct call *c, int r)
 {
-    return r == -ENOENT ? refuse(c, NoSuchKey, "there is no object with this key") : r;
+    if (r != -ENOENT)
+        return r;
+    s3_fault_set(&c->fault, S3_NoSuchKey, "there is no object with this key");
+    return s3_fault_add(&c->fault, "Key", call_header(c, "x-amz-copy-source") ? NULL : c->at.key);
 }
 
 static const char *condition(struct call *c, const char *prefix, const char *name)
@@ -46,8 +49,11 @@ static int range_of_header(struct call *c, const struct object *o, struct downlo
         return 0;
     if (download_parse_range(c->arena, header_of(c->x, "range"), o->size, range) == 0)
         return 0;
-    exchange_reply(c->x, "Content-Range", arena_printf(c->arena, "bytes */%llu", (unsigned long long)o->size));
-    return refuse(c, InvalidRange, "the range begins after the object's %llu bytes", (unsigned long long)o->size);
+    const char *size = arena_printf(c->arena, "%llu", (unsigned long long)o->size);
+    exchange_reply(c->x, "Content-Range", arena_printf(c->arena, "bytes */%s", size));
+    s3_fault_set(&c->fault, S3_InvalidRange, "the range begins after the object's %s bytes", size);
+    s3_fault_add(&c->fault, "RangeRequested", header_of(c->x, "range"));
+    return s3_fault_add(&c->fault, "ActualObjectSize", size);
 }
 
 /* Returns the number of parts, or 0 if the object was not uploaded in parts. Sets *range to the part `number`, if that
@@ -87,8 +93,11 @@ static int range_of_part(struct call *c, const struct object *o, struct download
         return refuse(c, InvalidRequest, "ask for a range or for a part, not for both");
     range->partial = o->size;
     const uint64_t count = find_part(o, number, range);
-    if (number > max(count, (uint64_t)1))
-        return refuse(c, InvalidPartNumber, "the object has no such part");
+    if (number > max(count, (uint64_t)1)) {
+        s3_fault_set(&c->fault, S3_InvalidPartNumber, "the object has no such part");
+        s3_fault_add(&c->fault, "PartNumberRequested", call_param(c, "partNumber"));
+        return s3_fault_add(&c->fault, "ActualPartCount", arena_printf(c->arena, "%u", (unsigned)count ?: 1));
+    }
     if (count)
         exchange_reply(c->x, "x-amz-mp-parts-count", arena_printf(c->arena, "%llu", (unsigned long long)count));
     return 0;

@@ -206,7 +206,9 @@ int upload_create(struct call *c, struct record *record, struct upload *ret)
 
 static int no_upload(struct call *c)
 {
-    return refuse(c, NoSuchUpload, "there is no such upload for this key: it may be completed, aborted or expired");
+    s3_fault_set(&c->fault, S3_NoSuchUpload,
+                 "there is no such upload for this key: it may be completed, aborted or expired");
+    return s3_fault_add(&c->fault, "UploadId", call_param(c, "uploadId"));
 }
 
 int upload_find(struct call *c, struct upload *ret)

@@ -31,6 +31,11 @@ bucket() {
     cases bad_input
 }
 
+@test "errors have the elements that clients read in Amazon's" {
+    bucket
+    cases error_details
+}
+
 @test "equal parts are completed without a copy, and uploads expire" {
     bucket
     cases multipart
