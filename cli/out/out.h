@@ -14,8 +14,8 @@
  * People get aligned columns with readable sizes and times, and scripts get exact values:
  *
  *     type          cell is given as        table, wide            json, yaml
- *     OUT_TEXT      text                    text, control          string (bytes that are not UTF-8: U+FFFD)
- *                                           characters as \x1b
+ *     OUT_TEXT      text                    text, control          string (bytes that are not UTF-8: U+FFFD,
+ *                                           characters as \x1b     and a member NAME_base64 follows)
  *     OUT_NUMBER    number                  number                 number
  *     OUT_SIZE      bytes                   1.50 MiB               bytes
  *     OUT_TIME      ns since 1970           2026-01-31 12:30:00    "2026-01-31T11:30:00.123456789Z"

@@ -6,18 +6,20 @@
  */
 #include <ctype.h>
 #include <inttypes.h>
+#include <openssl/evp.h>
 #include <time.h>
 
 #include "base/clock.h"
 #include "cli/out/out_internal.h"
 #include "conf/json.h"
 
-#define INDENT 2
+#define INDENT   2
+#define KEY_SIZE 64
 
 /* ---- scalars -------------------------------------------------------------------------------------------------------------- */
 
 /* Escapes one character for a JSON string. */
-static void put_escaped(struct out_sheet *s, unsigned char c)
+static void put_escaped(struct out_sheet *s, unsigned c)
 {
     /* Pairs of a character and the letter that follows its backslash. */
     static const char letters[] = "\"\"\\\\\bb\ff\nn\rr\tt";
@@ -25,8 +27,18 @@ static void put_escaped(struct out_sheet *s, unsigned char c)
     const char *l = letters;
     while (*l && (unsigned char)*l != c)
         l += 2;
-    snprintf(text, sizeof(text), *l ? "\\%c" : "\\u%04X", *l ? l[1] : c);
+    snprintf(text, sizeof(text), *l ? "\\%c" : "\\u%04X", *l ? (unsigned)l[1] : c);
     out_puts(s, text);
+}
+
+/* Returns the character in the n bytes at p if YAML forbids it, or would take it for a line break or a byte order
+ * mark. Otherwise returns 0. */
+static unsigned unfit_for_yaml(const unsigned char *p, size_t n)
+{
+    const unsigned c = n == 2   ? (p[0] & 0x1fu) << 6 | (p[1] & 0x3fu)
+                       : n == 3 ? (p[0] & 0xfu) << 12 | (p[1] & 0x3fu) << 6 | (p[2] & 0x3fu)
+                                : 0;
+    return c < 0xa0 || c == 0x2028 || c == 0x2029 || c == 0xfeff || c >= 0xfffe ? c : 0;
 }
 
 static void put_string(struct out_sheet *s, const char *text)
@@ -34,20 +46,51 @@ static void put_string(struct out_sheet *s, const char *text)
     const unsigned char *p = (const unsigned char *)text, *from = p;
     out_puts(s, "\"");
     while (*p) {
-        bool plain = *p >= 0x20 && *p < 0x80 && *p != '"' && *p != '\\';
+        bool plain = *p >= 0x20 && *p < 0x7f && *p != '"' && *p != '\\';
         size_t n = plain || *p < 0x80 ? 1 : utf8_length(p);
-        if (plain || n > 1) {
+        const unsigned unfit = n > 1 ? unfit_for_yaml(p, n) : 0;
+        if (plain || (n > 1 && !unfit)) {
             p += n;
             continue;
         }
         out_put(s, (const char *)from, (size_t)(p - from));
         if (n)
-            put_escaped(s, *p);
+            put_escaped(s, unfit ?: *p);
         else
             out_puts(s, "\xef\xbf\xbd"); /* U+FFFD replaces invalid UTF-8 */
-        from = ++p;
+        from = p += n ?: 1;
     }
     out_put(s, (const char *)from, (size_t)(p - from));
+    out_puts(s, "\"");
+}
+
+/* Returns the text of a cell if it is not UTF-8, or else NULL. A string cannot give such a name exactly, so the member
+ * NAME_base64 follows it. */
+static const char *inexact_text(const struct out *o, uint32_t i)
+{
+    const char *text = o->cells[i].kind == CELL_TEXT ? out_cell_text(o, &o->cells[i]) : "";
+    for (const unsigned char *p = (const unsigned char *)text; *p;) {
+        const size_t n = *p < 0x80 ? 1 : utf8_length(p);
+        if (!n)
+            return text;
+        p += n;
+    }
+    return NULL;
+}
+
+static const char *base64_key(const char *name, char out[KEY_SIZE])
+{
+    snprintf(out, KEY_SIZE, "%s_base64", name);
+    return out;
+}
+
+static void put_base64(struct out_sheet *s, const char *text)
+{
+    out_puts(s, "\"");
+    for (size_t left = strlen(text), n; (n = min(left, (size_t)3)); text += n, left -= n) {
+        unsigned char group[5];
+        out_put(s, (const char *)group, (size_t)EVP_EncodeBlock(group, (const unsigned char *)text, (int)n));
+    }
     out_puts(s, "\"");
 }
 
@@ -132,6 +175,11 @@ static void write_json_object(const struct out *o, struct out_sheet *s, uint32_t
     for (uint32_t k = 0; k < n; k++) {
         write_json_key(s, o->columns[k].name, members++ == 0, depth + 1);
         write_json_cell(o, s, i + k, depth + 1);
+        const char *inexact = inexact_text(o, i + k);
+        if (inexact) {
+            write_json_key(s, base64_key(o->columns[k].name, (char[KEY_SIZE]){}), false, depth + 1);
+            put_base64(s, inexact);
+        }
     }
     for (uint32_t k = 0; k < o->n_children; k++) {
         write_json_key(s, o->children[k].name, members++ == 0, depth + 1);
@@ -188,7 +236,10 @@ static bool is_plain(const char *s)
 static void write_yaml_key(struct out_sheet *s, const char *name, int depth, bool beside_dash)
 {
     out_blanks(s, beside_dash ? 1 : depth * INDENT);
-    out_puts(s, name); /* a column's name is a plain word, and needs no quotes */
+    if (is_plain(name))
+        out_puts(s, name);
+    else
+        put_string(s, name);
     out_puts(s, ":");
 }
 
@@ -202,6 +253,8 @@ static void write_yaml_tree(struct out_sheet *s, const json_t *value, int depth,
         out_puts(s, " ");
         if (json_is_string(value) && is_plain(json_string_value(value)))
             out_puts(s, json_string_value(value));
+        else if (json_is_string(value))
+            put_string(s, json_string_value(value));
         else
             put_tree(s, value, 0); /* JSON's scalars and empty containers are valid YAML */
         out_puts(s, "\n");
@@ -244,6 +297,13 @@ static void write_yaml_object(const struct out *o, struct out_sheet *s, uint32_t
     for (uint32_t k = 0; k < n; k++) {
         write_yaml_key(s, o->columns[k].name, depth, beside_dash && k == 0);
         write_yaml_cell(o, s, i + k, depth + 1);
+        const char *inexact = inexact_text(o, i + k);
+        if (inexact) {
+            write_yaml_key(s, base64_key(o->columns[k].name, (char[KEY_SIZE]){}), depth, false);
+            out_puts(s, " ");
+            put_base64(s, inexact);
+            out_puts(s, "\n");
+        }
     }
     for (uint32_t k = 0; k < o->n_children; k++) {
         const struct out *child = o->children[k].out;

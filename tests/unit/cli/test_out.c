@@ -141,7 +141,29 @@ TEST(terminals_get_no_control_characters_and_json_only_utf8)
     o = out_table(one, 2);
     out_text(o, evil);
     out_number(o, 1);
-    ck_assert_ptr_nonnull(strstr(printed(o, OUT_AS_JSON, false), "\"a\\u001B[31mb\\n\xef\xbf\xbd\xc2\x9b\xc3\xa4\""));
+    ck_assert_ptr_nonnull(strstr(printed(o, OUT_AS_JSON, false), "\"a\\u001B[31mb\\n\xef\xbf\xbd\\u009B\xc3\xa4\""));
+}
+
+static const char *one_text(const char *text, enum out_form form)
+{
+    static const struct out_column name[] = {{"name", OUT_TEXT}};
+    struct out *o = out_record(name, 1);
+    out_text(o, text);
+    return printed(o, form, false);
+}
+
+TEST(yaml_escapes_the_characters_that_it_forbids)
+{
+    ck_assert_str_eq(one_text("\x7f\xc2\x80\xc2\x9f\xc2\xa0\u2028\ufeff\xef\xbf\xbf\u20ac", OUT_AS_YAML),
+                     "name: \"\\u007F\\u0080\\u009F\xc2\xa0\\u2028\\uFEFF\\uFFFF\u20ac\"\n");
+}
+
+TEST(a_name_that_is_not_utf8_is_also_given_exactly)
+{
+    ck_assert_str_eq(one_text("caf\xe9", OUT_AS_YAML), "name: \"caf\ufffd\"\nname_base64: \"Y2Fm6Q==\"\n");
+    ck_assert_str_eq(one_text("caf\xe9", OUT_AS_JSON),
+                     "{\n  \"name\": \"caf\ufffd\",\n  \"name_base64\": \"Y2Fm6Q==\"\n}\n");
+    ck_assert_ptr_null(strstr(one_text("caf\u00e9", OUT_AS_JSON), "base64"));
 }
 
 TEST(wide_characters_are_aligned_by_the_columns_they_use)
