@@ -29,6 +29,13 @@
  * response. But it has applied at least one of this many, unless as many callers wait at once. */
 #define UNCACHED_RESPONSES 256
 
+/* The notification that makes the kernel drop an inode if it only caches it. Linux has it from 6.18 on. */
+#define NOTIFY_PRUNE 9
+struct cvfs_prune {
+    uint32_t count, padding;
+    uint64_t spare, node;
+};
+
 struct work {
     struct list link;
     uint64_t inode, offset, number;
@@ -466,9 +473,12 @@ uint64_t cvfs_forget_attributes(struct cvfs *fs, uint64_t inode)
     return is_done ? 0 : queue(fs, &(struct work){.inode = inode}, TEXT(""));
 }
 
-bool cvfs_forget_kernel_holds(struct cvfs *fs, uint64_t directory)
+bool cvfs_forget_kernel_holds(struct cvfs *fs, uint64_t inode)
 {
-    return forget_inode(fs, cvfs_node_of(fs, directory, false), ATTRIBUTES_ONLY, 0, 0) != -ENOENT;
+    struct cvfs_prune prune = {.count = 1, .node = cvfs_node_of(fs, inode, false)};
+    if (!fs->notify.held.cannot_prune)
+        fs->notify.held.cannot_prune = notify_kernel(fs, NOTIFY_PRUNE, &prune, sizeof(prune), NULL, 0, 0) == -EINVAL;
+    return forget_inode(fs, prune.node, ATTRIBUTES_ONLY, 0, 0) != -ENOENT;
 }
 
 void cvfs_forget_permissions(struct cvfs *fs, uint64_t directory)

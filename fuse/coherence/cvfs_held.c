@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the thread that tells the leader which directories the kernel still has in memory: see cvfs_held.h. */
+/* Runs the thread that tells the leader which inodes the kernel still has in memory: see cvfs_held.h. */
 #include "fuse/coherence/cvfs_held.h"
 
 #include "base/bytes.h"
@@ -38,7 +38,7 @@ static int respond_to_queries(struct cvfs *fs)
     return r;
 }
 
-/* The thread that tells the leader which of the directories that it has queried the kernel still holds. After an error,
+/* The thread that tells the leader which of the inodes that it has queried the kernel still holds. After an error,
  * the next renewal of the session wakes it again. */
 static void *run(void *arg)
 {
@@ -46,7 +46,7 @@ static void *run(void *arg)
     while (thread_rest(&fs->notify.held.thread, UINT64_MAX)) {
         const int r = respond_to_queries(fs);
         if (r < 0)
-            log_debug("cannot tell the leader which directories the kernel holds: %s", cv_error_text(r));
+            log_debug("cannot tell the leader which inodes the kernel holds: %s", cv_error_text(r));
     }
     return NULL;
 }

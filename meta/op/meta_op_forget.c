@@ -15,11 +15,12 @@
  * - while its directory is being listed, or is completely listed and in use. A program may be going through that
  *   listing;
  * - while a catalog has it, because a client may have it open. So `forget` first recalls it, and forgets it when the
- *   worker repeats the request.
+ *   worker repeats the request;
+ * - while the kernel of a mount holds it, because it may be a bind mount or a working directory. So `forget` also queries
+ *   the mounts first (meta_mounted.h);
+ * - while its directory is completely listed, if it has no content. No worker could report it as cached or pinned.
  *
- * An empty directory goes by the same rules, in a later pass than its files. It also stays while the kernel of a mount
- * holds it, because it may be a working directory. So `forget` first queries the mounts (meta_mounted.h), and forgets it
- * when the worker repeats the request.
+ * An empty directory goes by the same rules, in a later pass than its files.
  */
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -128,8 +129,8 @@ static bool may_lose_files(struct run *u, const struct meta_inode *dir)
     return read_only(u, dir->attachment) || is_at_rest(u, dir);
 }
 
-/* Would a new import restore this inode exactly? An import may take the owner from the directory. In a writable
- * attachment, extended attributes may have been set here, and would be lost. */
+/* Would a new import restore this inode exactly? An import may take the owner from the directory. Extended attributes
+ * may have been set here, and would be lost. In a read-only attachment, that has changed the ctime. */
 static bool is_as_imported(const struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     if (i->flags & ~(uint32_t)(INODE_UNCHECKED | ATTR_INCOMPLETE) || i->epoch || i->writeback_due_ns)
@@ -140,8 +141,15 @@ static bool is_as_imported(const struct run *u, const struct meta_inode *dir, co
         return false;
     if (dir->flags & INODE_LOCAL_ATTRS && (i->uid != dir->uid || i->gid != dir->gid))
         return false;
-    return !registry_find(&u->m->attachments, i->attachment)->attachment.written ||
-           (i->ctime_ns == i->btime_ns && !i->xattr_count);
+    const bool is_untouched = i->ctime_ns == i->btime_ns;
+    return registry_find(&u->m->attachments, i->attachment)->attachment.written ? is_untouched && !i->xattr_count
+                                                                                : is_untouched || !i->xattr_count;
+}
+
+/* Is this an empty file, a symlink, or a directory that is empty in the store too? */
+static bool has_no_content(const struct meta_inode *i)
+{
+    return S_ISDIR(i->mode) ? !(i->flags & ATTR_INCOMPLETE) && !is_vacant(i) : !S_ISREG(i->mode) || !i->size;
 }
 
 /* Returns 1 if the inode may be forgotten. */
@@ -149,7 +157,7 @@ static int may_forget(struct run *u, const struct meta_inode *dir, const struct 
 {
     const struct forgetting *f = &u->m->forgetting;
     if (used_lately(&f->used, i->id) || handle_any(&u->m->sessions, i->id) || i->attachment != dir->attachment ||
-        !is_as_imported(u, dir, i))
+        !is_as_imported(u, dir, i) || (has_no_content(i) && !(dir->flags & ATTR_INCOMPLETE)))
         return 0;
     if (!S_ISDIR(i->mode))
         return 1;
@@ -267,7 +275,7 @@ int op_forget_scan(struct run *u)
 
 /* ---- held_directories ---- */
 
-/* A directory that a mount's kernel still references counts as used, so the mounts are not queried about it again for a
+/* An inode that a mount's kernel still references counts as used, so the mounts are not queried about it again for a
  * period. */
 int op_held_directories(struct run *u)
 {
@@ -351,11 +359,12 @@ static void put_directory(struct visit *v, uint32_t files)
     f->files += files;
 }
 
-/* May a mount's kernel still reference the directory? The mounts are queried only if one of them was ever shown the
- * directory, because a speculative listing can import thousands of others for one lookup. */
-static bool may_be_in_a_kernel(struct meta *m, uint64_t directory)
+/* May a mount's kernel still reference the inode? The mounts are queried only if one of them was ever shown the
+ * directory, or the file's directory. A speculative listing can import thousands of others for one lookup. */
+static bool may_be_in_a_kernel(struct meta *m, const struct meta_inode *i)
 {
-    return forget_mount_may_have(m, directory) && !mounted_query(&m->forgetting.mounted, directory);
+    return forget_mount_may_have(m, S_ISDIR(i->mode) ? i->id : i->parent) &&
+           !mounted_query(&m->forgetting.mounted, i->id);
 }
 
 int op_forget(struct run *u)
@@ -392,8 +401,10 @@ int op_forget(struct run *u)
         /* Check the file again, since the request may name it twice. */
         const bool may_go = p.may_go[k++] && r == 0 && read_named_file(&v, &f, &i) > 0;
         if (may_go && !catalog_withdraw(u, &i)) {
+            /* The catalog may have given the file to a kernel since an earlier query. */
+            mounted_cancel(&u->m->forgetting.mounted, i.id);
             a->recalled++;
-        } else if (may_go && S_ISDIR(i.mode) && may_be_in_a_kernel(u->m, i.id)) {
+        } else if (may_go && may_be_in_a_kernel(u->m, &i)) {
             a->recalled += u->m->forgetting.mounts_respond;
         } else if (may_go) {
             mounted_cancel(&u->m->forgetting.mounted, i.id);

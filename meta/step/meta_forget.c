@@ -19,12 +19,14 @@ void forget_note_use(const struct run *u, const struct meta_inode *i)
 
 void forget_note_shown(const struct run *u, const struct meta_inode *i)
 {
-    if (!S_ISDIR(i->mode) || !i->attachment)
+    if (!i->attachment || (!S_ISDIR(i->mode) && !u->m->forgetting.mounted.queries))
         return;
     const struct session *s = session_find(&u->m->sessions, u->q->caller.session);
     if (!s || !s->is_mount)
         return;
     mounted_cancel(&u->m->forgetting.mounted, i->id);
+    if (!S_ISDIR(i->mode))
+        return;
     /* Mark the directories above as shown, too: a mount finds its top directory by a path, and depends on them. */
     struct meta_inode above = *i;
     while (used_note(&u->m->forgetting.shown, above.id) && meta_path_inode(u->m, above.parent, &above))

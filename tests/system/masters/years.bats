@@ -121,6 +121,27 @@ has_forgotten_more_than() {
     [ "$(master_metric curvine_master_names_forgotten_total)" -gt "$1" ]
 }
 
+# Older kernels keep what they have cached until they lack memory.
+kernel_prunes() {
+    printf '6.18\n%s\n' "$(uname -r)" | sort -VC
+}
+
+@test "a bind mount of one file outlasts the forgetting of its neighbours" {
+    needs_root "for a bind mount"
+    begin 1
+    c config set master.forget_after_ms=1h
+    mount_data
+    local files=("m/$(directory 1)"/*)
+    touch bound
+    mount --bind "${files[7]}" bound
+    kernel_prunes || shrink_kernel_cache
+    c config set master.forget_after_ms=1s
+    until_ok 60 files_are_at_most 1
+    run sh -c "cksum <bound"
+    umount bound
+    [ "$output" = "$(c fs cat ":/data/${files[7]#m/}" | cksum)" ]
+}
+
 @test "programs on a mount notice nothing, and cached and pinned files keep their names" {
     begin 1 --workers 2
     mount_data
@@ -137,6 +158,7 @@ has_forgotten_more_than() {
     ls >"$BATS_TEST_TMPDIR/listed"
     {
         c free ":/data/$b/$(head -n 1 "$BATS_TEST_TMPDIR/listed")"
+        kernel_prunes || { needs_root "to shrink the kernel's cache" && mount -i -o remount "$BATS_TEST_TMPDIR/m"; }
         until_ok 40 files_are_at_most 200
         [ "$(wc -c <&7)" -ge 20000 ]
     } 7<"$(head -n 1 "$BATS_TEST_TMPDIR/listed")"

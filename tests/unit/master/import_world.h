@@ -16,6 +16,7 @@
 #include "tests/unit/meta/meta_forgetter.h"
 #include "ufs/web/ufs_web.h"
 #include "wire/objects.h"
+#include "base/bytes.h"
 
 #define PROGRAMS_MAX 32
 #define RECOVERY_NS  (45 * NS_PER_S) /* after an outage: a silent request, a pause, and a probe */
@@ -59,6 +60,7 @@ static struct {
     struct rig rig;
     struct master_core core;
     struct master_ufs *ufs;
+    char held[256][sizeof(uint64_t)]; /* the directories in the mount's kernel, as le64 */
     struct master_import_core *sink;
     struct master_import *import;
     struct program programs[PROGRAMS_MAX];
@@ -213,6 +215,15 @@ static void pass_keys(struct program *p, const struct text *name)
     expect(!name, "a scan has a name twice, or one that never was");
 }
 
+static void hold(uint64_t directory)
+{
+    unsigned i = 0;
+    while (get_le64(world.held[i]) && get_le64(world.held[i]) != directory)
+        i++;
+    assert(i + 1 < array_size(world.held));
+    put_le64(world.held[i], directory);
+}
+
 static void begin_call(struct program *p);
 
 static void take_answer(struct program *p, int r)
@@ -220,6 +231,7 @@ static void take_answer(struct program *p, int r)
     const union meta_response *a = &p->q.response;
     if (r == 0 && !p->directory) {
         p->directory = a->lookup.attr.inode;
+        hold(p->directory);
         return begin_call(p);
     }
     if (!p->directory || p->act == SCAN)
@@ -361,11 +373,20 @@ static void world_settle(void)
 
 /* ---- the bound on names: it is 0, so all that may go does ---- */
 
+/* The mount's kernel keeps each directory that it has looked up, and no file. */
+static void respond_as_mount(void)
+{
+    ck_ok(SEND(&world.rig, held_directories));
+    const uint64_t stamp = world.rig.q.response.held_directories.stamp;
+    ck_ok(SEND(&world.rig, held_directories, .stamp = stamp, .held = {world.held[0], sizeof(world.held)}));
+}
+
 static void forget_names(struct loop_timer *timer)
 {
     if (world.core.leading) {
         world.rig.wall_ns = clock_wall_ns();
         meta_allow_purge(world.rig.m);
+        respond_as_mount();
         meta_forget_tick(world.rig.m, sim.now, 0, world.forget_after_ns);
         const _Atomic uint16_t *listings = master_import_listings(world.import);
         world.forgotten += forgetter_pass(&world.rig, mutant == forgets_during_listing ? NULL : listings).forgotten;

@@ -315,6 +315,51 @@ TEST(a_directory_goes_when_all_mounts_have_said_that_their_kernels_lack_it)
     end();
 }
 
+TEST(a_file_goes_when_the_mounts_that_know_its_directory_lack_it)
+{
+    begin();
+    const uint64_t directories = import(top, 2, true, false), first = import(directories, 10, false, false);
+    import(directories + 1, 5, false, false);
+    const uint64_t mount = become_mount();
+    show(directories, 1);
+    pass_periods(2);
+    ck_assert_uint_eq(forget_all(), 5);
+    ck_assert_uint_eq(respond_as(mount, first), 10);
+    show(first + 1, 1); /* the kernel gets it after the response */
+    pass_periods(2);
+    ck_assert_uint_eq(forget_all(), 8 + 1);
+    ck_ok(look(&g, directories, "f0000"));
+    ck_ok(look(&g, directories, "f0001"));
+    end();
+}
+
+TEST(an_empty_file_stays_until_its_directory_has_lost_another_name)
+{
+    struct meta_import_name names[] = {{.name = TEXT("__init__.py")}, {.name = TEXT("weights"), .size = 1}};
+    begin();
+    struct meta_import what = {top, ++g.as_of_ns, names, 2, true, 2};
+    meta_request_reset(&g.q);
+    meta_request_import(&g.q, &what);
+    ck_ok(rig_run(&g, &g.q));
+    pass_periods(2);
+    ck_ok(SEND(&g, forget_scan));
+    ck_assert_uint_eq(g.q.response.forget_scan.files.count, 1);
+    ck_assert_uint_eq(forget_all(), 1);
+    ck_assert_uint_eq(forget_all(), 1);
+    end();
+}
+
+TEST(a_file_with_an_attribute_that_a_user_has_set_stays)
+{
+    begin();
+    const uint64_t first = import(top, 10, false, true);
+    ck_ok(SEND(&g, setxattr, .inode = first, .name = TEXT("user.label"), .value = TEXT("rejected")));
+    pass_periods(2);
+    ck_assert_uint_eq(forget_all(), 9);
+    ck_ok(look(&g, top, "f0000"));
+    end();
+}
+
 TEST(a_new_leader_queries_the_mounts_again)
 {
     begin();
@@ -338,15 +383,17 @@ TEST(a_new_leader_queries_the_mounts_again)
     end();
 }
 
-TEST(an_older_mount_keeps_the_shown_directories_but_the_worker_does_not_wait_for_it)
+TEST(a_silent_mount_keeps_the_shown_directories_but_the_worker_does_not_wait_for_it)
 {
     begin();
     const uint64_t first = import(top, 10, true, true);
     import(first, 5, false, true);
     become_mount();
-    show(first, 10);
+    show(first + 1, 9);
     pass_periods(2);
     ck_assert_uint_eq(forget_all(), 5);
+    pass_periods(2);
+    ck_assert_uint_eq(forget_all(), 1);
     pass_periods(2);
     const struct msg_forget_response a = forgetter_pass(&g, NULL);
     ck_assert_uint_eq(a.forgotten + a.recalled, 0);
