@@ -281,6 +281,7 @@ static int pass_run(struct drive *d)
     free(p.layouts);
     buf_fini(&p.everyone);
     buf_fini(&p.unexpiring);
+    buf_fini(&p.hubs);
     job_record_fini(&p.began);
     return r;
 }

@@ -132,6 +132,14 @@ static int split_file(void *pass, struct job_item *item)
     return 0;
 }
 
+/* Returns whether the job handles all bytes of a hub's file. The item must have parts. */
+static bool is_whole_file_of_hub(const struct job_pass *p, const struct job_item *item)
+{
+    const struct rec_block *b = &((const struct part *)item->data)->place.block;
+    const struct job_range range = job_range_of(p->spec, b->file_bytes);
+    return job_digest_is_hub(p, b->attachment) && range.end - range.begin == b->file_bytes;
+}
+
 /* ---- load and pin ------------------------------------------------------------------------------------------------------------------- */
 
 /* Fetches a block within an adaptive limit on concurrent fetches (slots). A block that is being fetched cannot be
@@ -256,7 +264,8 @@ static int load_group(void *pass, struct job_item **items, unsigned n)
         if (*client_thread.give_up)
             return -ECANCELED;
         struct part *part = split_file(p, items[i]) == 0 && items[i]->parts == 1 ? items[i]->data : NULL;
-        if (!part || part->place.written || part->place.block.file_bytes > JOB_SMALL_BYTES)
+        if (!part || part->place.written || part->place.block.file_bytes > JOB_SMALL_BYTES ||
+            is_whole_file_of_hub(p, items[i]))
             continue;
         part->requested_ms = clock_ms();
         requested[count] = items[i];
@@ -298,6 +307,12 @@ static int load_begin(void *pass, struct job_item *item)
     return r == 0 && p->began.job.kind == JOB_PIN ? admit_pin(p, item) : r;
 }
 
+/* A file that was in the cache is not read, since many hosts may load a model before each start. */
+static int load_end(void *pass, struct job_item *item)
+{
+    return item->counters.moved_bytes && is_whole_file_of_hub(pass, item) ? job_digest_check(pass, item) : 0;
+}
+
 /* Walks the files of a load. Compares the workers and their eviction counts before and after, to see whether blocks may
  * have been lost and another pass is needed. */
 static int load_walk(void *pass)
@@ -305,7 +320,7 @@ static int load_walk(void *pass)
     struct job_pass *p = pass;
     struct job_cache_state before, after;
     int r = p->began.job.kind == JOB_PIN ? job_pin_query_space(p, &before) : job_workers_query_cache(p, false, &before);
-    if (r < 0)
+    if (r < 0 || (r = job_digest_find_hubs(p)) < 0)
         return r;
     pthread_mutex_lock(&p->mutex);
     p->slots_open = p->threads;
@@ -325,9 +340,20 @@ static int load_walk(void *pass)
 }
 
 const struct job_steps job_load_steps = {
-    .walk = load_walk, .begin = load_begin, .part = load_part, .group = load_group};
+    .walk = load_walk, .begin = load_begin, .part = load_part, .end = load_end, .group = load_group};
 
 /* ---- verify --------------------------------------------------------------------------------------------------------------------------- */
+
+/* Returns whether the pass reads the cached bytes. Otherwise it only checks that they are there. */
+static bool is_deep(const struct job_pass *p)
+{
+    return p->began.job.kind == JOB_VERIFY && !(p->began.job.flags & JOB_QUICK);
+}
+
+static int verify_walk(void *pass)
+{
+    return (is_deep(pass) ? job_digest_find_hubs(pass) : 0) ?: job_listed_walk(pass);
+}
 
 static int verify_part(void *pass, struct job_item *item, uint32_t number)
 {
@@ -338,7 +364,7 @@ static int verify_part(void *pass, struct job_item *item, uint32_t number)
     const struct msg_block_verify m = {.block = part->place.block,
                                        .first = part->begin / CHUNK,
                                        .count = chunks_of(part->begin, part->end),
-                                       .deep = p->began.job.kind == JOB_VERIFY && !(p->began.job.flags & JOB_QUICK)};
+                                       .deep = is_deep(p)};
     struct msg_block_verify_response a;
     struct job_call c cleanup(job_call_fini) = {MSG_block_verify, &m, &a};
     int r = m.deep ? job_run_pace(p->run, part->end - part->begin, UINT32_MAX) : 0;
@@ -358,4 +384,10 @@ static int verify_part(void *pass, struct job_item *item, uint32_t number)
     return 0;
 }
 
-const struct job_steps job_verify_steps = {.walk = job_listed_walk, .begin = split_file, .part = verify_part};
+static int verify_end(void *pass, struct job_item *item)
+{
+    return is_whole_file_of_hub(pass, item) ? job_digest_check(pass, item) : 0;
+}
+
+const struct job_steps job_verify_steps = {
+    .walk = verify_walk, .begin = split_file, .part = verify_part, .end = verify_end};

@@ -6,7 +6,7 @@
  *      job_drive.c     passes, checkpoints, and the commands of cv jobs
  *      job_load.c      load, pin, verify       job_free.c  free, unpin       job_copy.c  copy       job_export.c  export
  *      job_listed.c    from the listed paths to items                        job_pin.c   the budget for pins
- *      job_layouts.c   the layouts of files, from the leader's catalog
+ *      job_layouts.c   the layouts of files, from the leader's catalog         job_digest.c  the SHA-256 of a hub's files
  *      job_workers.c   calls to workers that may be lost                       job_walk.c  trees in the order of keys
  *      job_run.c       the window and its threads                            job_end.c   the namespace or a store
  *      job_record.c    the job's record                                 job_paths.c lists, filters, ranges
@@ -41,6 +41,8 @@ struct job_pass {
         /* For a job that frees cached data: the paths of the attachments with max_staleness=never, each ending in a
          * zero. Set before the first file is processed. */
         unexpiring;
+
+    struct buf hubs; /* the ids (u32) of the attachments of hf://; set before the first item */
 
     /* Slots limit how many blocks a load fetches at once (job_load.c). */
     pthread_cond_t slot_free;
@@ -117,6 +119,15 @@ struct job_layout {
 
 /* Returns the layout of an item's file. May send a request to the leader. Any thread of the pass. */
 struct job_layout job_layouts_find(struct job_pass *p, const struct job_item *item);
+
+/* --- job_digest.c --------------------------------------------------------------------------------------------------------------- */
+
+int job_digest_find_hubs(struct job_pass *p);
+bool job_digest_is_hub(const struct job_pass *p, uint32_t attachment);
+
+/* Reads a hub's file from the cache, and drops it if it lacks the listed SHA-256. Errors: -CV_BAD_CHECKSUM, and those of
+ * a read, each with a note. */
+int job_digest_check(struct job_pass *p, struct job_item *item);
 
 /* --- job_workers.c -------------------------------------------------------------------------------------------------------------- */
 

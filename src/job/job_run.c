@@ -201,8 +201,15 @@ static void work_on_part(struct job_run *run)
         pthread_mutex_lock(&run->mutex);
         item->error = item->error ? item->error : r;
     }
-    if (++item->parts_ended == item->parts)
-        item_end(run, item);
+    if (++item->parts_ended < item->parts)
+        return;
+    if (!item->error && run->o.steps->end) {
+        pthread_mutex_unlock(&run->mutex);
+        const int r = run->o.steps->end(run->o.arg, item);
+        pthread_mutex_lock(&run->mutex);
+        item->error = item->error ?: r;
+    }
+    item_end(run, item);
 }
 
 static void work_on_fresh(struct job_run *run)

@@ -46,6 +46,7 @@ struct job_steps {
     int (*walk)(void *arg);
     int (*begin)(void *arg, struct job_item *item);
     int (*part)(void *arg, struct job_item *item, uint32_t number); /* the parts of an item run at the same time */
+    int (*end)(void *arg, struct job_item *item); /* runs after the item's parts, if all have succeeded; may be NULL */
     int (*batch)(void *arg, struct job_item **items, unsigned n); /* instead of begin(): up to JOB_BATCH_MAX at once */
     /* Makes a first attempt at several small items from one thread. Not used while the job has a rate limit. */
     int (*group)(void *arg, struct job_item **items, unsigned n);

@@ -36,6 +36,24 @@ begin() {
     lacks hf_secret
 }
 
+@test "load, pin and verify drop a file that lacks the SHA-256 of the listing" {
+    SIZE=3M begin
+    c mount hf://org/m :/m "${hub_params[@]}"
+    echo 2000000 >hub/damage
+    for job in load pin; do
+        run -1 c "$job" -r :/m
+        has "other bytes than its SHA-256 says; they are dropped"
+    done
+    c fs get :/m/model.safetensors damaged
+    rm hub/damage
+    run -1 c verify -r :/m
+    has "model.safetensors"
+    has "SHA-256"
+    c load -r :/m
+    c verify -r :/m
+    c fs cat :/m/model.safetensors | cmp - "$dir/model.safetensors"
+}
+
 @test "jobs take the URI of an attachment, also with slashes in its revision" {
     begin
     mkdir -p hub/models/org/m/refs/refs/pr
