@@ -275,7 +275,9 @@ static int follower_end(struct follower *f, int r, uint64_t space)
     interrupt_hold(false);
     if (no_worker)
         return cli_fail(f->cli, -CV_NO_WORKER, NULL, "ask the workers");
-    return r < 0 && !interrupted() ? cli_fail(f->cli, r, NULL, "follow the job") : status;
+    if (r < 0 && !interrupted())
+        return cli_fail(f->cli, r, NULL, "follow the job");
+    return job->state == JOB_PARTIAL ? CLI_FAILED : status;
 }
 
 int job_watch(struct cli *cli, struct curvine *cv, struct job_record *record)

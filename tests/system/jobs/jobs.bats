@@ -109,7 +109,7 @@ attach() {
     mkdir src/more
     for i in $(seq 10); do truncate -s 8M src/more/$i; done
     c pin -r :/d/z :/d/a
-    c load -r :/d/more
+    run -1 c load -r :/d/more
     job_is 2 '.state == "partial" and .missing > 0'
     run -0 c free -r :/d
     has "kept: it is pinned"

@@ -64,14 +64,14 @@ load_too_much() { # [OPTION...]
     cv --dir "$small" load -r --check :/many -o json > held || true
     cv local down --dir "$small"
     rm -rf "$small" many
-    [ "$status" = 0 ]
+    [ "$status" = 1 ]
     lacks "failed"
     has "load: 10 files"
     has "of 200 MiB: what was used longest ago made room for the rest"
     cat held
 }
 
-@test "more than the cache holds is loaded all the same, and that it does not fit is said" {
+@test "more than the cache holds is loaded all the same, and the command fails because it does not fit" {
     load_too_much --threads 1
     [ "$(jq '.[0].whole' held)" -ge 4 ]
     # Files that are fetched at once evict each other's first ranges, so any of them may stay in part.
