@@ -144,6 +144,9 @@ int config_load_toml(struct config *c, const char *name, const char *text)
     }
     if (s.count[CLIENT_HOST] != s.count[CLIENT_PORT])
         return config_refuse(c, "%s: client.master_addrs: each address needs a hostname and a port", name);
+    if (!s.count[CLIENT_HOST] && !s.count[JOURNAL_HOST] && !s.count[MASTER_HOST] && !s.count[MASTER_PORT])
+        return config_refuse(
+            c, "%s: no master is named; add [client] master_addrs = [{hostname = \"m1\", port = 8995}]", name);
 
     /* Take the masters' hosts from the client's section, else the journal's, else the master's. The client of the Rust
      * project named Curvine has the same order. */

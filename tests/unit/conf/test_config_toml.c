@@ -34,7 +34,8 @@ static const char *masters_of(const char *text)
 
 TEST(the_client_counts_before_the_journal_and_the_master)
 {
-    ck_assert_str_eq(masters_of(""), "[localhost:8995]");
+    ck_assert_ptr_nonnull(strstr(masters_of("[client]\nmaster_adrs = []\n"), "c.toml: no master is named"));
+    ck_assert_str_eq(masters_of("[master]\nrpc_port = 7000\n"), "[localhost:7000]");
     ck_assert_str_eq(masters_of(MASTER), "[one:7000]");
     ck_assert_str_eq(masters_of(MASTER JOURNAL "[client]\nmaster_addrs = []\n"), "[j1:7000, \"[::1]:7000\"]");
     ck_assert_str_eq(masters_of(JOURNAL "[client]\nmaster_addrs = [{hostname = \"a\", port = 1}]"), "[a:1]");
