@@ -17,11 +17,6 @@ static int parse_decimal(const char *value, uint64_t *ret)
     return *end || (*ret && strchr(value, '-')) ? -EINVAL : 0;
 }
 
-static int parse_time_with_unit(const char *value, uint64_t *ret_ms)
-{
-    return value[strspn(value, "0123456789")] || strcmp(value, "0") == 0 ? parse_duration_ms(value, ret_ms) : -EINVAL;
-}
-
 static int parse_pages(const char *value, uint64_t *ret)
 {
     return parse_size(value, ret) < 0 || *ret % BENCH_PAGE ? -EINVAL : 0;
@@ -49,9 +44,10 @@ static bool is_no_form(const char *value)
 #define COUNT(most)                   NUMBER(1, most, "a number from 1 to " DIGITS(most))
 #define SIZE(least, most, expected)   parse_size, least, most, expected
 #define PAGES(most, text)             parse_pages, 1, most, "a multiple of 4KiB, up to " text
-#define TIME(examples)                parse_duration_ms, 0, ANY, "a duration such as " examples
-#define TIME_WITH_UNIT(least_ms, most_days, examples)                                                                  \
-    parse_time_with_unit, least_ms, 86400000ull * (most_days), "a duration with its unit, such as " examples
+#define TIME_WITHIN(least_ms, most_ms, examples)                                                                       \
+    parse_typed_ms, least_ms, most_ms, "a duration with its unit, such as " examples
+#define TIME(examples)  TIME_WITHIN(0, ANY, examples)
+#define DAYS(count)     (86400000ull * (count))
 #define MOMENT          parse_age_ms, 0, ANY, "an age such as 10m or 7d, or a local time such as 14:30 or 2027-01-31 14:30"
 #define PARAMETER(name) .parameter = (name)
 

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/printable.h"
 #include "cli/cli.h"
+#include "cli/units.h"
 #include "conf/nearest.h"
 
 static void on_deadline(int signal_number)
@@ -32,7 +33,7 @@ static void arm_deadline(const struct cli *cli)
 int cli_set_timeout(struct cli *cli, const char *duration)
 {
     uint64_t ms;
-    if (parse_duration_ms(duration, &ms) < 0 || ms == 0)
+    if (parse_typed_ms(duration, &ms) < 0 || ms == 0)
         return -EINVAL;
     cli->timeout_ms = ms;
     arm_deadline(cli);

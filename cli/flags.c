@@ -10,7 +10,6 @@
 #include "base/log.h"
 #include "base/setting.h"
 #include "cli/cli.h"
-#include "cli/units.h"
 #include "conf/nearest.h"
 
 #define NAMES_MAX  64
@@ -160,10 +159,8 @@ static int take_global(struct cli *cli, const struct flag *f)
     if (flag_is(f, "output") && out_form_parse(f->value, &cli->form) < 0)
         return cli_usage(cli, "-o %s: expected table, wide, json or yaml", f->value);
     if (flag_is(f, "timeout") && cli_set_timeout(cli, f->value) < 0)
-        return cli_expected(cli, f, "a duration such as 500ms, 10s, 5m");
-    if (flag_is(f, "timeout"))
-        unit_warn_of_time("--timeout ", f->value);
-    else if (flag_is(f, "config"))
+        return cli_expected(cli, f, "a duration with its unit, such as 500ms, 10s, 5m");
+    if (flag_is(f, "config"))
         cli->config_path = f->value;
     else if (flag_is(f, "cluster"))
         cli->masters = f->value;
@@ -192,11 +189,6 @@ static int take_own(struct cli *cli, struct flag f)
     const struct flag_row *row = f.row;
     if (row->parse && (row->parse(f.value, &f.number) < 0 || f.number < row->least || f.number > row->most))
         return cli_expected(cli, &f, row->expected);
-    if (row->parse == parse_duration_ms || row->parse == parse_age_ms) {
-        char name[32];
-        snprintf(name, sizeof(name), "--%s ", row->name);
-        unit_warn_of_time(name, f.value);
-    }
     if (row->once && cli_flag(cli, row->name))
         return cli_usage(cli, "'%s' and '%s': give that option once", cli_value(cli, row->name), f.value);
     struct flag *flags = reallocarray(cli->flags, cli->n_flags + 1ul, sizeof(f));

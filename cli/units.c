@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses the ages that users type, and warns of times and sizes without a unit (units.h). */
+/* Parses the times that users type, and warns of sizes without a unit (units.h). */
 #include "cli/units.h"
 
 #include <errno.h>
@@ -12,9 +12,9 @@
 #include "base/printable.h"
 #include "base/text.h"
 
-bool unit_is_missing(const char *value)
+int parse_typed_ms(const char *text, uint64_t *ret_ms)
 {
-    return !value[strspn(value, "0123456789 ")] && value[strspn(value, "0 ")];
+    return unit_is_missing(text) || unit_resembles_months(text) ? -EINVAL : parse_duration_ms(text, ret_ms);
 }
 
 void unit_warn_of_time(const char *what, const char *value)
@@ -29,11 +29,6 @@ void unit_warn_of_size(const char *what, const char *value)
     if (unit_is_missing(value))
         print_text(stderr, "cv: %s%s has no unit, so it counts bytes; for gibibytes, write %sGiB\n", what, value,
                    value);
-}
-
-bool unit_resembles_months(const char *value)
-{
-    return strcmp(value + strspn(value, "0123456789. "), "M") == 0 && value[strspn(value, "0. ")] != 'M';
 }
 
 bool unit_is_time_of_day(const char *text)
@@ -62,5 +57,5 @@ int parse_age_ms(const char *text, uint64_t *ret_ms)
         *ret_ms = now_ms - min(now_ms, (uint64_t)max(then, (time_t)0) * 1000);
         return 0;
     }
-    return parse_duration_ms(text, ret_ms);
+    return parse_typed_ms(text, ret_ms);
 }

@@ -18,6 +18,7 @@
 #include "cli/progress/progress.h"
 #include "cli/release.h"
 #include "cli/rpc/cluster_view.h"
+#include "cli/units.h"
 
 #define CATCH_UP_MS  5000 /* how long to retry a master that has not yet applied all acknowledged changes */
 #define AGAIN_US     50000
@@ -237,8 +238,7 @@ int cmd_backup(struct cli *cli, int argc, char **argv)
     uint64_t every_ms = 0, keep = cli_number(cli, "keep", 0);
     for_each_flag (f, cli, "every")
         if (strcmp(f->value, "never") != 0 &&
-            (!f->value[strspn(f->value, "0123456789")] || parse_duration_ms(f->value, &every_ms) < 0 ||
-             every_ms < 1000 || every_ms > EVERY_MAX_MS))
+            (parse_typed_ms(f->value, &every_ms) < 0 || every_ms < 1000 || every_ms > EVERY_MAX_MS))
             return cli_expected(cli, f, "a duration such as 1h, or never");
     const bool takes_place = !mode || every_ms || (lists && argc);
     if ((keep && !every_ms) || (dry_run && flag_is(mode, "every")))

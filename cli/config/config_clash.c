@@ -93,6 +93,7 @@ int config_problems(struct cli *cli, const char *path, struct buf *problems, str
     int r = config_new(cli->sections, &c);
     if (r < 0)
         return r;
+    config_be_strict(c);
     bool readable = config_read(c, path, cli->sets, cli->n_sets) == 0;
     r = readable ? config_clashes(c, true, problems) : 0;
     if (r == 0)

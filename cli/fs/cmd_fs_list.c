@@ -13,6 +13,7 @@
 #include "base/error.h"
 #include "cli/fs/modes.h"
 #include "cli/rpc/connect.h"
+#include "cli/units.h"
 #include "client/tree/tree_walk.h"
 
 #define ERROR_PATH 4400
@@ -280,7 +281,7 @@ static int parse_age(const char *value, uint64_t *ret_ms, uint64_t *ret_unit_ms)
     while (unit > value && !isdigit((unsigned char)unit[-1]))
         unit--;
     snprintf(one, sizeof(one), "1%.30s", unit);
-    return parse_duration_ms(value, ret_ms) ?: parse_duration_ms(one, ret_unit_ms);
+    return parse_typed_ms(value, ret_ms) ?: parse_duration_ms(one, ret_unit_ms);
 }
 
 static char sign_of(const char **s)

@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "cli/jobs/job_order.h"
 #include "attachment/tier.h"
+#include "cli/units.h"
 
 int job_limit_parse(struct cli *cli, const char *text, uint64_t *ret)
 {
@@ -28,7 +29,7 @@ int job_time_parse(struct cli *cli, const char *text, uint64_t *ret_ns)
             return CLI_OK;
         }
     }
-    if (!text[strspn(text, "0123456789")] || parse_duration_ms(text, &ms) < 0 || ms > INT64_MAX / NS_PER_MS)
+    if (!text[strspn(text, "0123456789")] || parse_typed_ms(text, &ms) < 0 || ms > INT64_MAX / NS_PER_MS)
         return cli_usage(cli, "time '%s': expected an age such as 12h or 7d, or a date such as 2026-01-31", text);
     *ret_ns = clock_wall_ns() - ms * NS_PER_MS;
     return CLI_OK;

@@ -133,14 +133,20 @@ static void note_twice(struct attachment_params *p, struct text name, const char
             snprintf(p->twice, sizeof(p->twice), TEXT_FMT, TEXT_ARG(name));
 }
 
-static void warn_of_unit(struct text name, const char *value)
+/* The masters accept such a time, because they also read what was stored. */
+static bool is_time_without_clear_unit(struct text name, const char *value)
 {
-    static const char *const times[] = {ATTACHMENT_STALENESS, "max_dirty_age", "fence"};
-    char what[64];
-    snprintf(what, sizeof(what), TEXT_FMT "=", TEXT_ARG(name));
+    static const char *const times[] = {ATTACHMENT_STALENESS, ATTACHMENT_TTL, "max_dirty_age", "fence"};
     for (size_t i = 0; i < array_size(times); i++)
         if (text_equal(name, text_of(times[i])))
-            unit_warn_of_time(what, value);
+            return unit_is_missing(value) || unit_resembles_months(value);
+    return false;
+}
+
+static void warn_of_unit(struct text name, const char *value)
+{
+    char what[64];
+    snprintf(what, sizeof(what), TEXT_FMT "=", TEXT_ARG(name));
     if (text_equal(name, TEXT("max_dirty")) || text_equal(name, TEXT(ATTACHMENT_EVICT)))
         unit_warn_of_size(what, value);
 }
@@ -160,6 +166,10 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
         known |= is_for(i, scheme) && text_equal(text_of(parameter_rows[i].name), name);
     if (!known)
         return refuse_name(scheme, name, why, size);
+    if (is_time_without_clear_unit(name, equals + 1)) {
+        snprintf(why, size, "%s: expected a duration with its unit, such as 30s, 30m (minutes) or 30d", setting);
+        return -EINVAL;
+    }
     uint64_t ms;
     if (text_equal(name, TEXT(ATTACHMENT_STALENESS)) && equals[1] && parse_staleness_ms(text_of(equals + 1), &ms) < 0) {
         snprintf(why, size, ATTACHMENT_STALENESS "=%s: expected a duration such as 60s or 5m, 0 (always ask) or never",
@@ -182,10 +192,6 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
     }
     if (attachment_cache_set(&(struct attachment_cache){0}, name, text_of(equals + 1), &expected) < 0) {
         snprintf(why, size, "%s: expected %s", setting, expected);
-        return -EINVAL;
-    }
-    if (text_equal(name, TEXT(ATTACHMENT_TTL)) && unit_resembles_months(equals + 1)) {
-        snprintf(why, size, "%s: expected " UNIT_EXPECTED, setting);
         return -EINVAL;
     }
     if (store_prices_set(&(struct store_prices){0}, name, text_of(equals + 1)) < 0) {

@@ -124,9 +124,6 @@ int cmd_trash_purge(struct cli *cli, int argc, char **argv)
         return status;
     if (argc != 1)
         return cli_usage(cli, "expected one path; :/ means everything");
-    const struct flag *age = t.dry_run ? NULL : cli_flag(cli, "older-than");
-    if (age && (unit_is_missing(age->value) || unit_resembles_months(age->value)))
-        return cli_expected(cli, age, UNIT_EXPECTED);
     status = trash_open(&t, argv[0]);
     if (status != CLI_OK || t.dry_run)
         return status == CLI_OK ? list(&t) : status;
@@ -156,10 +153,9 @@ static int query_keep(struct trash *t, const struct rec_attachment *attachment, 
     return CLI_OK;
 }
 
-static int set_keep(struct trash *t, const char *typed, uint64_t keep_ms)
+static int set_keep(struct trash *t, uint64_t keep_ms)
 {
     struct buf body cleanup(buf_fini) = {0};
-    uint64_t before_ms = 0;
     struct rec_attachment attachment;
     int status = trash_attachment(t, &attachment);
     if (status != CLI_OK)
@@ -169,12 +165,6 @@ static int set_keep(struct trash *t, const char *typed, uint64_t keep_ms)
                         "change the trash of :%s", t->path);
     if (!text_equal(attachment.path, text_of(t->path)))
         return cli_usage(t->cli, "this counts for a whole attachment: name :" TEXT_FMT, TEXT_ARG(attachment.path));
-    if ((unit_is_missing(typed) || unit_resembles_months(typed)) &&
-        (status = query_keep(t, &attachment, &before_ms)) != CLI_OK)
-        return status;
-    if (keep_ms < before_ms)
-        return cli_usage(t->cli, "%s: expected " UNIT_EXPECTED, typed);
-    unit_warn_of_time("", typed);
     const struct msg_trash_keep m = {t->head, attachment.attachment, keep_ms};
     int r = client_query(t->cv, MSG_trash_keep, msg_trash_keep_desc(), &m, 0, &body);
     if (r == 0 && keep_ms && attachment.flags & ATTACHMENT_TRASH_IN_CACHE)
@@ -209,10 +199,10 @@ int cmd_trash_keep(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK)
         return status;
     int given = argc;
-    if (given > 2 || (given == 2 && (parse_duration_ms(argv[1], &keep_ms) < 0 || keep_ms > TRASH_KEEP_MAX_MS)))
-        return cli_usage(cli, "expected an attachment and a duration from 0 to 3650d, such as 24h");
+    if (given > 2 || (given == 2 && (parse_typed_ms(argv[1], &keep_ms) < 0 || keep_ms > TRASH_KEEP_MAX_MS)))
+        return cli_usage(cli, "expected an attachment and a duration with its unit, from 0 to 3650d, such as 24h");
     status = trash_open(&t, given ? argv[0] : ":/");
     if (status == CLI_OK && given == 2)
-        status = set_keep(&t, argv[1], keep_ms);
+        status = set_keep(&t, keep_ms);
     return status == CLI_OK ? show_keep(&t) : status;
 }

@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "base/printable.h"
 #include "base/setting.h"
+#include "base/unit.h"
 #include "base/utf8.h"
 #include "conf/config_internal.h"
 #include "conf/nearest.h"
@@ -195,6 +196,8 @@ int config_set(struct config *c, const char *assignment)
     char why[OPTION_MESSAGE_MAX];
     if (config_find(c->sections, section, key, &ref, why) < 0)
         return config_refuse(c, "--set: %.*s: %s", (int)(equals - assignment), assignment, why);
+    if (ref.option->type == OPTION_DURATION && unit_resembles_months(equals + 1))
+        return config_refuse(c, "--set %s: " UNIT_NOT_MONTHS, assignment);
     return config_assign(c, ref, "--set", equals + 1, NULL, 0);
 }
 
@@ -346,4 +349,9 @@ int config_text(const struct config *c, const char *section, const char *key, ch
 bool config_is_set(const struct config *c, const struct option_section *section, const char *key)
 {
     return strcmp(config_origin(c, (struct option_ref){section, option_find(section, text_of(key))}), "default") != 0;
+}
+
+void config_be_strict(struct config *c)
+{
+    c->is_strict = true;
 }

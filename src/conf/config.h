@@ -127,3 +127,7 @@ const char *config_client_path(char *out, size_t size);
 /* Allows files to have sections and keys that the tables lack. This is for libcurvine, which has few tables and may be
  * older than the file. */
 void config_allow_unknown(struct config *c);
+
+/* A time such as "1M" in a file has no effect and gets a warning, so that an upgraded program still starts. After this
+ * call, it is a problem like any other. */
+void config_be_strict(struct config *c);

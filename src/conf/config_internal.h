@@ -18,7 +18,7 @@ struct config {
     struct buf errors;
     uint32_t error_count;
     bool errors_closed; /* the line "and n more" has been appended to the errors */
-    bool allows_unknown;
+    bool allows_unknown, is_strict;
 };
 
 /* Records one problem for config_errors(). Returns -CV_CONFIG_BAD. */

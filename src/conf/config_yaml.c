@@ -11,6 +11,8 @@
 #include <yaml.h>
 
 #include "base/error.h"
+#include "base/log.h"
+#include "base/unit.h"
 #include "base/utf8.h"
 #include "conf/config_internal.h"
 
@@ -212,8 +214,12 @@ static void read_value(struct reader *r, struct option_ref ref, uint32_t line)
             refuse(r, line, "%s.%s: no value; leave the line out to get the default", section, key);
         else if (!scalar(r))
             refuse(r, line, "%s.%s: the value holds a zero byte", section, key);
-        else
+        else if (ref.option->type != OPTION_DURATION || !unit_resembles_months(scalar(r)))
             note(r, config_assign(r->c, ref, where, scalar(r), NULL, 0));
+        else if (r->c->is_strict)
+            refuse(r, line, "%s.%s: " UNIT_NOT_MONTHS, section, key);
+        else
+            log_warn(0, "%s: ignoring %s.%s, because " UNIT_NOT_MONTHS, where, section, key);
         return;
     case YAML_SEQUENCE_START_EVENT: return read_list(r, ref, where);
     case YAML_ALIAS_EVENT: return refuse(r, line, "%s.%s: YAML aliases are not supported", section, key);

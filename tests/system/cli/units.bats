@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A number without a unit keeps its meaning, and cv says which. It never deletes data.
+# A time needs its unit, unless the name of its option has one.
 # run-bats: 3 s
 load ../lib
 
@@ -16,53 +16,64 @@ teardown_file() {
     cluster_remove
 }
 
-@test "cv says once how it has read a bare number, and nothing of 0 or of a unit" {
-    while IFS='|' read -r words unit; do
-        # shellcheck disable=SC2086
-        run -0 c ${words/N/5000}
-        [ "$(grep -c "5000 has no unit, so it counts $unit" <<<"$output")" = 1 ] || { echo "$words: $output"; false; }
-        # shellcheck disable=SC2086
-        run -0 c ${words/N/$([ "$unit" = bytes ] && echo 5GiB || echo 5s)}
-        [[ $output != *"no unit"* ]]
-    done <<'END'
-fs ls :/ --timeout N|milliseconds
-log events --since N|milliseconds
-trash list --older-than N|milliseconds
-trash purge :/work --dry-run --older-than N|milliseconds
-mount update :/store --param max_staleness=N|milliseconds
-config set log.slow_ms=N|milliseconds
-quota set :/work --detach --bytes N|bytes
-END
-    run -0 c mount update :/store --param max_staleness=0
-    [[ $output != *"no unit"* ]]
-}
-
-@test "a bare number or an M that would delete data is refused" {
+@test "a time without a clear unit is refused, and changes nothing" {
     echo results >"$BATS_TEST_TMPDIR/file"
     c fs put "$BATS_TEST_TMPDIR/file" :/work/file
     c fs rm :/work/file
-    for words in "trash keep :/work 30" "trash keep :/work 1M" "trash purge :/work --older-than 1" \
-        "trash purge :/work --older-than 1M" "mount update :/work --ttl 1M" "config set master.history_ms=30"; do
-        # shellcheck disable=SC2086
-        run -2 c $words
-        has "would delete data"
-    done
+    while read -r words; do
+        for time in 5000 5M; do
+            # shellcheck disable=SC2086
+            run -2 c ${words/N/$time}
+            has "expected"
+        done
+    done <<'END'
+fs ls :/ --timeout N
+log events --since N
+trash list --older-than N
+trash purge :/work --older-than N
+trash keep :/work N
+mount update :/work --ttl N
+mount update :/store --param max_staleness=N
+mount update :/store --rw --param max_dirty_age=N
+mount update :/store --rw --param fence=N
+backup --every N /backups
+load -r :/store --newer N
+END
     c trash list :/work | grep /work/file
     [ "$(c trash keep :/work --json | jq '.[0].keep')" = 86400000 ]
-
-    run -0 c trash keep :/work 172800000
-    has "counts milliseconds"
+    c mount update :/store --param max_staleness=0
     c trash keep :/work 0
+}
+
+@test "an option whose name has the unit takes a bare number, but no M" {
+    run -0 c config set log.slow_ms=5000
+    run -2 c config set master.history_ms=30
+    has "would delete data"
+    run -2 c --set master.trash_ms=1M config show
+    has "minutes or months"
+}
+
+@test "cv config check refuses an M in a file, and a program that reads the file keeps the default" {
+    printf 'master:\n  trash_ms: 1M\n' >"$BATS_TEST_TMPDIR/old.yaml"
+    run -1 cv config check "$BATS_TEST_TMPDIR/old.yaml"
+    has "old.yaml:2: master.trash_ms: 'M' may mean minutes or months"
+    run -0 cv --config "$BATS_TEST_TMPDIR/old.yaml" config show master.trash_ms
+    has "ignoring master.trash_ms"
+    has 1d
+}
+
+@test "cv says once that a bare size counts bytes" {
+    run -0 c quota set :/work --detach --bytes 5000
+    [ "$(grep -c "5000 has no unit, so it counts bytes" <<<"$output")" = 1 ]
+    run -0 c quota set :/work --detach --bytes 5GiB
+    lacks "no unit"
 }
 
 @test "cv doctor names stored times that nobody can have meant" {
     c mount --mode scratch :/brief
     c trash keep :/brief 30ms
-    c mount update :/store --param max_staleness=60
     run -3 c doctor buckets
     has "the trash of :/brief keeps files for only 30 milliseconds"
-    has "max_staleness=60, which counts milliseconds"
     c trash keep :/brief 30d
-    c mount update :/store --param max_staleness=60s
     c doctor buckets
 }

@@ -52,13 +52,9 @@ teardown() {
     finds warning ports "cv-worker runs, but does not listen on port"
 }
 
-@test "a cluster's only journal needs no port, and a max_staleness in milliseconds is named" {
+@test "a cluster's only journal needs no port" {
     cluster_start --capacity 1GiB
     run -0 c --set "journal.port=$(free_port)" doctor ports
-    mkdir store
-    c mount "file://$PWD/store" :/store --param max_staleness=60
-    run -3 c doctor buckets --json
-    finds warning buckets ":/store has max_staleness=60, which counts milliseconds"
 }
 
 @test "a wrong configuration, one that hangs, programs of another version" {
