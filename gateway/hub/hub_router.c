@@ -42,7 +42,7 @@ static int authenticate(struct hub_call *c)
     int r = account_find(c->x->gateway->accounts, token.id, &c->x->account);
     if (r < 0)
         return r;
-    if (!auth_token_check(&token, &c->x->account->key))
+    if (!auth_token_check(&token, &c->x->account->key, AUTH_TOKEN_FOR_HUB))
         return hub_refuse(c, 403, NULL, "the token is wrong");
     if (token.ends_s <= clock_wall_ns() / NS_PER_S)
         return hub_refuse(c, 403, NULL, "the token has expired; make another: cv auth token NAME --hub");

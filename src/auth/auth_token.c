@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 
 #define PURPOSE         "curvine webhdfs token"
+#define HUB_PURPOSE     "curvine hub token"
 #define HUB_PREFIX      "hf_"
 #define IDENTIFIER_SIZE (AUTH_ID_SIZE + 8)
 
@@ -46,7 +47,7 @@ char *auth_token_make_for_hub(const struct auth_key *k, uint64_t ends_s, char ou
 {
     uint8_t bytes[IDENTIFIER_SIZE + AUTH_PROOF_SIZE];
     _Static_assert(sizeof(HUB_PREFIX) + 2 * sizeof(bytes) <= AUTH_TOKEN_TEXT, "it fits");
-    auth_key_prove(k, PURPOSE, identifier_of(k->id, ends_s, (char *)bytes), bytes + IDENTIFIER_SIZE);
+    auth_key_prove(k, HUB_PURPOSE, identifier_of(k->id, ends_s, (char *)bytes), bytes + IDENTIFIER_SIZE);
     OPENSSL_buf2hexstr_ex(stpcpy(out, HUB_PREFIX), 2 * sizeof(bytes) + 1, NULL, bytes, sizeof(bytes), '\0');
     return out;
 }
@@ -83,9 +84,11 @@ bool auth_token_parse(const char *text, struct auth_token *ret)
            bytes[1 + IDENTIFIER_SIZE] == AUTH_PROOF_SIZE && take_fields(bytes + 1, bytes + 2 + IDENTIFIER_SIZE, ret);
 }
 
-bool auth_token_check(const struct auth_token *t, const struct auth_key *k)
+bool auth_token_check(const struct auth_token *t, const struct auth_key *k, enum auth_token_use use)
 {
-    char identifier[IDENTIFIER_SIZE];
-    return auth_key_check(k, PURPOSE, identifier_of(t->id, t->ends_s, identifier),
-                          (struct text){(const char *)t->proof, sizeof(t->proof)});
+    char bytes[IDENTIFIER_SIZE];
+    const struct text identifier = identifier_of(t->id, t->ends_s, bytes),
+                      proof = {(const char *)t->proof, sizeof(t->proof)};
+    return auth_key_check(k, PURPOSE, identifier, proof) ||
+           (use == AUTH_TOKEN_FOR_HUB && auth_key_check(k, HUB_PURPOSE, identifier, proof));
 }

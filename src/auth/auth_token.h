@@ -26,4 +26,8 @@ char *auth_token_make(const struct auth_key *k, uint64_t ends_s, const char *ser
 char *auth_token_make_for_hub(const struct auth_key *k, uint64_t ends_s, char out[AUTH_TOKEN_TEXT]);
 /* Parses a token in Hadoop's form or in the "hf_" form. Returns false if the text is no token of ours. */
 bool auth_token_parse(const char *text, struct auth_token *ret);
-bool auth_token_check(const struct auth_token *t, const struct auth_key *k);
+
+/* A token for WebHDFS also serves for the Hub's API, but not the reverse. The proof decides that, since the holder can
+ * change a token's form. */
+enum auth_token_use { AUTH_TOKEN_FOR_WEBHDFS, AUTH_TOKEN_FOR_HUB };
+bool auth_token_check(const struct auth_token *t, const struct auth_key *k, enum auth_token_use use);

@@ -154,6 +154,20 @@ begin() {
     has "cv auth token NAME --hub"
 }
 
+@test "a token for the Hub opens no file through WebHDFS, in either form" {
+    begin
+    c fs put "$BATS_TEST_FILENAME" :/private
+    c auth add pods --role read-only >/dev/null
+    status_with() { curl -sS -o /dev/null -w '%{http_code}' "$AWS_ENDPOINT_URL/webhdfs/v1/private?op=GETFILESTATUS&delegation=$1"; }
+    as_hadoop() { # the identifier and the proof, each after its length
+        python3 -c 'import base64, sys
+fields = bytes.fromhex(sys.argv[1][3:])
+print(base64.urlsafe_b64encode(bytes([len(fields) - 32]) + fields[:-32] + bytes([32]) + fields[-32:] + b"\0\0\0").decode())' "$1"
+    }
+    token=$(c auth token pods --hub)
+    [ "$(status_with "$token") $(status_with "$(as_hadoop "$token")") $(status_with "$(c auth token pods)")" = "403 403 200" ]
+}
+
 @test "the gateway passes on the Hub's records, also while the Hub is down" {
     begin
     echo '{"tags": ["base_model:mistralai/base"], "pipeline_tag": "fill-mask"}' >hub/models/org/m/record
