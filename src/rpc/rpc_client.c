@@ -47,13 +47,18 @@ struct place {
 
 #define NO_PLACE UINT32_MAX
 
+#define CANDIDATES_MAX 8 /* addresses of one host name */
+
 struct rpc_client {
     struct loop *loop;
     struct rpc_client_options options;
     char *address;
     char redirect[NET_TEXT_MAX]; /* replaces the address in the next attempt: see rpc_handshake_redirect() */
     enum client_state state;
-    struct net_address resolved;
+    struct net_address resolved; /* the address of the running or the last attempt */
+    /* The addresses of a host name, in the order of the attempt; NULL: no name was resolved yet. */
+    struct net_address *candidates;
+    unsigned candidate_count, candidates_tried;
     int fd;
     struct io_op io;
     struct loop_timer timer; /* pause before the next attempt; limit of an attempt; check for idleness */
@@ -602,6 +607,7 @@ static void free_now(struct loop_job *job)
     void *arg = c->closed_arg;
     release_descriptor(c);
     free(c->places);
+    free(c->candidates);
     free(c->address);
     free(c);
     if (closed)
@@ -669,6 +675,20 @@ static void begin_step(struct rpc_client *c, enum client_state step)
         loop_timer_start(c->loop, &c->timer, clock_ns() + (c->options.connect_timeout_ms ?: 3000) * NS_PER_MS);
 }
 
+static void connect_resolved(struct rpc_client *c, int result);
+
+/* Goes on with the name's next address, which gets a timeout of its own. Returns false if there is none. */
+static bool try_next_address(struct rpc_client *c)
+{
+    if (c->closing || c->candidates_tried == c->candidate_count)
+        return false;
+    c->resolved = c->candidates[c->candidates_tried++];
+    if (c->candidates_tried > 1)
+        loop_timer_stop(c->loop, &c->timer);
+    connect_resolved(c, 0);
+    return true;
+}
+
 static void on_connected(struct io_op *op, int result)
 {
     struct rpc_client *c = container_of(op, struct rpc_client, io);
@@ -680,6 +700,8 @@ static void on_connected(struct io_op *op, int result)
         result = rpc_conn_new(c->loop, fd, &conn_ops, c, &c->options.limits, &c->conn);
     else
         loop_close(c->loop, fd);
+    if (result < 0 && try_next_address(c))
+        return;
     if (result < 0) {
         snprintf(c->reason, sizeof(c->reason), "%s", cv_error_text(result));
         attempt_failed(c, result == -ECANCELED ? -CV_DEADLINE : result);
@@ -698,10 +720,21 @@ static void on_connected(struct io_op *op, int result)
         rpc_conn_close(c->conn, result);
 }
 
+/* Returns the number of the name's addresses. The one of the last attempt comes first, so that a silent address delays
+ * only the first connection. */
 static int resolve_work(void *arg)
 {
     struct rpc_client *c = arg;
-    return net_resolve(c->address, c->options.default_port, &c->resolved, 1);
+    if (!c->candidates && !(c->candidates = calloc(CANDIDATES_MAX, sizeof(*c->candidates))))
+        return -ENOMEM;
+    const int count = net_resolve(c->address, c->options.default_port, c->candidates, CANDIDATES_MAX);
+    for (int i = 1; i < count; i++)
+        if (c->candidates[i].n == c->resolved.n &&
+            memcmp(&c->candidates[i].any, &c->resolved.any, c->resolved.n) == 0) {
+            c->candidates[i] = c->candidates[0];
+            c->candidates[0] = c->resolved;
+        }
+    return count;
 }
 
 static void connect_resolved(struct rpc_client *c, int result)
@@ -710,6 +743,8 @@ static void connect_resolved(struct rpc_client *c, int result)
         result = -ECANCELED;
     if (result >= 0)
         result = loop_socket(c->loop, &c->resolved, &c->fd);
+    if (result < 0 && try_next_address(c)) /* this host may lack the address's family */
+        return;
     if (result < 0) {
         snprintf(c->reason, sizeof(c->reason), "%s", cv_error_text(result));
         attempt_failed(c, result);
@@ -721,7 +756,10 @@ static void connect_resolved(struct rpc_client *c, int result)
 
 static void on_resolved(struct io_op *op, int result)
 {
-    connect_resolved(container_of(op, struct rpc_client, io), result);
+    struct rpc_client *c = container_of(op, struct rpc_client, io);
+    c->candidate_count = (unsigned)max(result, 0);
+    if (!try_next_address(c))
+        connect_resolved(c, result);
 }
 
 static void attempt_or_wait(struct rpc_client *c)
@@ -733,6 +771,7 @@ static void attempt_or_wait(struct rpc_client *c)
         return;
     }
     begin_step(c, CLIENT_RESOLVING);
+    c->candidate_count = c->candidates_tried = 0;
     int r = net_parse(c->redirect[0] ? c->redirect : c->address, c->options.default_port, &c->resolved);
     c->redirect[0] = '\0';
     if (r == -EADDRNOTAVAIL) /* a host name: DNS may block */
