@@ -60,6 +60,20 @@ bool acl_allows(const struct meta_caller *c, const struct meta_inode *i, uint32_
     return !in_a_group && !(mask & ~i->mode);
 }
 
+uint32_t acl_narrowed_mode(const struct meta_inode *i)
+{
+    const uint32_t mask = i->mode >> 3 & ALL_RIGHTS;
+    uint32_t group = mask, other = i->mode & ALL_RIGHTS;
+    for (uint32_t k = 0; k < count_of(i->acl); k++) {
+        const struct entry e = entry_of(i->acl, k);
+        if (e.tag == TAG_OWNING_GROUP || e.tag == TAG_USER) /* a named user may be in the owning group */
+            group &= e.rights;
+        if (e.tag & TAGS_NAMED)
+            other &= e.rights & mask;
+    }
+    return (i->mode & ~(uint32_t)(S_IRWXG | S_IRWXO)) | group << 3 | other;
+}
+
 void acl_inherit(const struct meta_inode *parent, uint32_t masked, struct meta_inode *i)
 {
     const struct text acl = parent->default_acl;

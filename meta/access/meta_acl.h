@@ -16,6 +16,9 @@ enum acl_kind acl_kind_of(struct text xattr_name);
 /* Does the inode's ACL give a caller who is not its owner all rights in mask? */
 bool acl_allows(const struct meta_caller *c, const struct meta_inode *i, uint32_t mask);
 
+/* Returns the widest mode that gives nobody a right which the inode's ACL denies. Stores get this mode, but no ACL. */
+uint32_t acl_narrowed_mode(const struct meta_inode *i);
+
 /* Apply the directory's default ACL to a new inode. That replaces the umask, so the bits in `masked` come back. */
 void acl_inherit(const struct meta_inode *parent, uint32_t masked, struct meta_inode *i);
 

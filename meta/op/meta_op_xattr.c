@@ -137,7 +137,7 @@ static int set_acl(struct run *u, uint64_t id, enum acl_kind kind, struct text v
         return r;
     i.ctime_ns = inode_time(u);
     i.flags |= i.attachment ? INODE_LOCAL_ATTRS : 0;
-    writeback_attributes(u, &i, i.mode != old.mode ? WRITEBACK_SET_MODE : 0);
+    writeback_attributes(u, &i, acl_narrowed_mode(&i) != acl_narrowed_mode(&old) ? WRITEBACK_SET_MODE : 0);
     put_inode(u, &i);
     put_op(u, REDO_setattr, id, SETATTR_MODE, 0);
     return 0;

@@ -7,6 +7,7 @@
  * So a worker that meets this base_version knows that its written block is no longer needed, even without a notification.
  */
 #include "attachment/early_upload.h"
+#include "meta/access/meta_acl.h"
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
 #include "meta/writeback/task/writeback_task.h"
@@ -175,7 +176,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     char content[INLINE_MAX];
     bool writes = task->step != WRITEBACK_DELETE && !(task->flags & WRITEBACK_CHECK);
     assert(!(task->flags & WRITEBACK_IF_MISSING) || S_ISDIR(i->mode) || writeback_step_restores_twin(t));
-    task->mode = i->mode;
+    task->mode = acl_narrowed_mode(i);
     task->uid = i->uid;
     task->gid = i->gid;
     task->mtime_ns = (uint64_t)i->mtime_ns;
