@@ -41,7 +41,7 @@ teardown() {
 }
 
 @test "every constant of the last releases' headers has its value" {
-    for release in "$ABI"/{0.3,0.4,0.5,0.6}; do
+    for release in "$ABI"/{0.3,0.4,0.5,0.6,0.7}; do
         {
             (cd "$release" && printf '#include "%s"\n' client/*.h)
             printf '%s\n' '#include <stdio.h>' 'int main(void) {'
@@ -61,7 +61,7 @@ teardown() {
     [ "$(uname -m)" = x86_64 ] || skip "what is stored is of x86_64"
     mkdir headers
     cp "$CV_ROOT"/client/curvine*.h headers/
-    for release in 0.1 0.2 0.3 0.4 0.5 0.6; do
+    for release in 0.1 0.2 0.3 0.4 0.5 0.6 0.7; do
         run -0 abidiff --headers-dir2 headers --drop-private-types --no-added-syms --suppressions "$ABI/may-change" \
             "$ABI/$release/libcurvine.abi" "$LIB/libcurvine.so.0"
         [ -z "$output" ] || has "0 Removed, 0 Changed"

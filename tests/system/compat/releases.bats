@@ -100,9 +100,19 @@ has_rotated() {
     has_rotated
 }
 
+@test "a stopped cluster of 0.7 opens, and finishes its rotation of checkpoints" {
+    opens_whole 0.7-stopped stopped
+    has_rotated
+}
+
+@test "a killed cluster of 0.7 opens, and finishes its rotation of checkpoints" {
+    opens_whole 0.7-killed stopped killed
+    has_rotated
+}
+
 @test "a configuration that sets every option is accepted" {
     local options=0 added dropped
-    for release in 0.2 0.3 0.4 0.5 0.6; do
+    for release in 0.2 0.3 0.4 0.5 0.6 0.7; do
         added=$(grep -c "^$release [^ ]* option " "$COMPAT/interface.txt" || true)
         dropped=$(grep -c "^[^ ]* $release option " "$COMPAT/interface.txt" || true)
         options=$((options + added - dropped))
