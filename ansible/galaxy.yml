@@ -1,7 +1,7 @@
 ---
 namespace: curvine
 name: cluster
-version: 1.4.0
+version: 1.5.0
 readme: README.md
 description: Install, found, upgrade and change a cluster of Curvine, the distributed file cache
 authors: [The Curvine authors]

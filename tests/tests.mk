@@ -132,7 +132,7 @@ bats-long: export FILE_SECONDS ?= 1800
 bats-long: released-programs
 released-programs:
 	@tests/compat/build-release > /dev/null
-	@tests/compat/build-release 1fe29778 > /dev/null
+	@tests/compat/build-release 1f151523 > /dev/null
 	@tests/compat/build-release 44b6f37a > /dev/null
 	@tests/compat/build-release f159ccbd > /dev/null
 
@@ -207,12 +207,11 @@ accept-short: all tools ## a few minutes of them
 	@FILTER='^(git|tar|SQLite|fio)' $(run_alone) tests/stress/apps.bats
 
 .PHONY: upgrade
-upgrade: all tools servers ## rolling upgrades from 0.6 and 0.5 under load, and the way back; as root (SEED=n)
+upgrade: all tools servers ## a rolling upgrade from 0.7 under load, and the way back; as root (SEED=n)
 	@$(run_alone) tests/compat/rolling.bats
-	@export RELEASE=1fe29778; $(run_alone) tests/compat/rolling.bats
 
 .PHONY: released-tests
-released-tests: all tools servers python-install java-deps rust-deps ## the tests of the last two releases (T=cli)
+released-tests: all tools servers python-install java-deps rust-deps ## the tests of 0.7 (T=cli)
 	@CV_BIN=$(O)/bin tests/compat/released-tests $(T)
 
 soak: all tools ## a snapshot of 5 GB under load

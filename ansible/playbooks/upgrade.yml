@@ -1,7 +1,7 @@
 ---
 # Upgrades one host at a time, voters first. It stops at the first host where the cluster is not healthy; run it again to continue.
-# Daemons before 0.5 do not work beside today's, so a cluster that has one is restarted as a whole.
-- name: Upgrade a cluster from before 0.5
+# Daemons before 0.7 do not work beside today's, so a cluster that has one is restarted as a whole.
+- name: Upgrade a cluster from before 0.7
   hosts: journals:masters:workers
   become: true
   gather_facts: false

@@ -37,9 +37,9 @@ static bool every_session(void *arg, uint64_t session, const struct meta_session
     return s->expired_count < APPLIER_EXPIRE_MAX;
 }
 
-/* Returns whether the cluster's migration to a higher feature level may begin. A version before 0.5 cannot start on a
- * migrated cluster. So the old level stays as long as such a daemon runs, and the administrator can still go back to
- * that version. */
+/* Returns whether the cluster's migration to a higher feature level may begin. The release that has stored the
+ * cluster may not start on a migrated one. So the old level stays as long as a refused daemon runs, and the
+ * administrator can still go back. */
 static bool may_migrate(struct master_applier *s)
 {
     const uint64_t met_ns = rpc_hello_old_daemon_ns(), led_ns = s->core->led_since_ns;

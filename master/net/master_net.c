@@ -621,7 +621,8 @@ static int top_requester_is_admin(const struct rpc_request *rpc)
 static void on_request(struct rpc_request *rpc, void *user)
 {
     struct master_net *n = user;
-    int refused = auth_permits(rpc_peer_principal(rpc->peer), rpc->header.type);
+    int refused = auth_permits(rpc_peer_principal(rpc->peer), rpc->header.type)
+                      ?: master_peer_check_age(rpc_peer_user(rpc->peer));
     if (refused < 0)
         return rpc_respond(rpc, refused, 0, NULL, NULL);
     if (rpc->header.type == MSG_net_probe)
@@ -650,6 +651,8 @@ static void on_request(struct rpc_request *rpc, void *user)
         /* The message origin_changed is first looked up like the message origin, which begins with the same fields. */
         uint16_t type = rpc->header.type == MSG_origin_changed ? MSG_origin : rpc->header.type;
         r = meta_request_decode(&q->base.meta, type, rpc->body, rpc->header.body_len);
+        if (r == -CV_FORMAT_TOO_NEW)
+            master_peer_note_too_old(rpc_peer_user(rpc->peer));
         q->base.meta.as_of_ns = q->received_ns;
         if (r == 0 && type == MSG_writeback_take)
             q->slot_news = n->core->slot_news[q->base.meta.message.writeback_take.attachment % MASTER_NEWS_SLOTS];

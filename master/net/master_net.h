@@ -195,6 +195,11 @@ bool master_peer_missed_failover(const struct master_peer *p, uint64_t led_since
 /* Checks that the peer may act for this caller. Errors: -EPERM. */
 int master_peer_check(const struct master_peer *p, const struct meta_caller *caller);
 
+/* A peer whose request has shown that it is too old gets -CV_FORMAT_TOO_NEW for all later requests. So its session
+ * expires, and frees what others wait for. */
+void master_peer_note_too_old(struct master_peer *p);
+int master_peer_check_age(const struct master_peer *p);
+
 /* Checks the caller of a request. Anybody may open a session, and close the one that this connection has opened. Sets
  * rights, one_user and opened_session, and calls meta_request_squash(). */
 int master_peer_check_request(const struct master_peer *p, struct meta_request *q);

@@ -22,6 +22,7 @@ struct master_peer {
     struct lease_line line;
     bool trusted; /* the peer may act for any user */
     bool foreign; /* master_peer_log_foreign() has logged this peer */
+    bool too_old; /* a request has shown that the peer is of a release before 0.7 */
     struct auth_principal who;
     struct meta_rights rights;
     struct buf id_map; /* storage for the id map in the peer's rights */
@@ -210,6 +211,18 @@ int master_peer_check(const struct master_peer *p, const struct meta_caller *cal
         if (!has_group(p, get_le32(caller->groups + 4 * i)))
             return -EPERM;
     return 0;
+}
+
+void master_peer_note_too_old(struct master_peer *p)
+{
+    log_warn(0, "%s (%s on %s) refused: it runs a version before 0.7, so upgrade it and start it again", p->address,
+             p->program, p->host);
+    p->too_old = true;
+}
+
+int master_peer_check_age(const struct master_peer *p)
+{
+    return p->too_old ? -CV_FORMAT_TOO_NEW : 0;
 }
 
 int master_peer_check_request(const struct master_peer *p, struct meta_request *q)

@@ -59,6 +59,10 @@ int meta_request_decode(struct meta_request *q, uint16_t type, const void *body,
     const struct rec_op_head *h = &q->message.head;
     if (h->groups.n % 4)
         return -CV_BAD_MESSAGE;
+    /* A client's HELLO names no version. But only a head from before 0.7 lacks the field `program`, which may be empty.
+     * Those clients know this error, and their text for it says "upgrade this program". */
+    if (!h->program.p)
+        return -CV_FORMAT_TOO_NEW;
     q->caller = (struct meta_caller){
         .session = h->session,
         .uid = h->uid,

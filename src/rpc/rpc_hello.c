@@ -12,12 +12,12 @@
 #include "base/clock.h"
 #include "base/error.h"
 
-#define OLDEST_MINOR 5 /* the oldest release of daemons that is accepted: 0.5 */
+#define OLDEST_MINOR 7 /* the oldest release that is supported: 0.7 */
 
 static _Atomic uint64_t old_daemon_ns; /* when a daemon was last refused as too old; any thread */
 
-/* Refuses a daemon that is too old. Masters and workers of all releases name themselves like "cv-worker 0.4.0". A
- * client of any age is welcome. */
+/* Refuses a daemon that is too old. Masters and workers of all releases name themselves like "cv-worker 0.7.0". Clients
+ * choose their own names, so meta_request_decode() finds out their age. */
 static int check_daemon_version(uint8_t role, struct text program)
 {
     char name[64];

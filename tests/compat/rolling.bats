@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A cluster of RELEASE, by default the last one, is upgraded host by host, with the commands of docs/operating/upgrading.md. It goes back to that release,
+# A cluster of 0.7 is upgraded host by host, with the commands of docs/operating/upgrading.md. It goes back to that release,
 # is upgraded again, and gets the new feature level. All the while, programs keep files open and compare every byte, and may see no error.
 # A job rotates checkpoints through the mount that is upgraded last, and the bucket must always have a whole one.
 # run-bats: 200 s, once
@@ -15,7 +15,7 @@ PLACES=(plain behind through)
 
 setup_file() {
     s3_install
-    OLD=$("$CV_ROOT/tests/compat/build-release" "${RELEASE:-}" 3>&-)
+    OLD=$("$CV_ROOT/tests/compat/build-release" 3>&-)
     export OLD
 }
 
@@ -68,7 +68,7 @@ workers_are_up() { c node list --json | jq -ne '[input[] | select(.role == "work
 start_cluster() {
     local n kind voters
     master_port=$(free_port) journal_port=$(free_port) worker_port=$(free_port) gateway_port=$(free_port)
-    mkdir mnt{1,4,5} # the cv of 0.3 confuses mounts at the same path
+    mkdir mnt{1,4,5}
     for n in 1 2 3 4 5; do boot $n; done
     c auth init --closed
     for n in 2 3 4; do cp h1/cluster.key h$n; done
@@ -136,7 +136,7 @@ roll() { # PROGRAMS HOST...
 
 level() { c upgrade status --json | jq -ne input.feature_level; }
 
-# 0.6 has today's level already.
+# The release may have today's level already.
 is_not_finished() { [ "$old_level" = "$TOP_LEVEL" ] || run -1 c upgrade finish; }
 
 lead() { # HOST
@@ -243,13 +243,7 @@ stop_loads() {
 nothing_is_staged() { ! find "$s3_data" -name '.curvine-staging-*' | grep .; }
 is_repaired() { c scrub status --json | jq -ne 'input | debug | .repair == "idle" and .short_blocks == 0'; }
 
-# Each start logs its version. A worker of 0.3 also reports damage if a block is removed during its repair.
-todays_workers_log_no_damage() {
-    awk -v today="$("$CV_BIN/cv-worker" --version | cut -d' ' -f2)," '
-        / cv-worker [^ ]+ configuration: / { counts = index($0, " " today); starts += counts > 0 }
-        counts && /is damaged|damaged chunks: [1-9]/ { print FILENAME ": " $0; found = 1 }
-        END { exit found || !starts }' worker?.log
-}
+workers_log_no_damage() { ! grep -E 'is damaged|damaged chunks: [1-9]' worker?.log; }
 
 @test "a rolling upgrade, the way back and the new feature level cost no byte and give no error" {
     needs_root "mount namespaces"
@@ -295,7 +289,7 @@ todays_workers_log_no_damage() {
     until_ok 30 nothing_is_staged
     until_ok 60 is_repaired
     c fsck --bucket
-    todays_workers_log_no_damage
+    workers_log_no_damage
     c upgrade status --json | jq -ne 'input | debug | .hosts_left == []'
     sed 's|/proc/.*/mnt.||; s/^/# /' load-*.log >&3
 }

@@ -72,11 +72,11 @@ worker_counts() { # COUNTER VALUE
     [ "$(worker_count "$1")" = "$2" ]
 }
 
-mounted() { # [OPTION...]; $mount_bin has the programs of the mount
+mounted() { # [OPTION...]
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     attach "$@"
     mkdir -p m
-    PATH=${mount_bin:+$mount_bin:}$PATH c mount :/s m 3>&-
+    c mount :/s m 3>&-
     ls -R m >/dev/null
 }
 

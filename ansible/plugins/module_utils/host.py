@@ -15,7 +15,7 @@ CLUSTER_KEY = '/etc/curvine/cluster.key'
 INTENT = '/etc/curvine/ansible-intent.json'
 SERVICES = ('journal', 'master', 'worker')  # in the order in which they start
 USER = 'curvine'
-OLDEST_VERSION = (0, 5)
+OLDEST_VERSION = (0, 7)
 OK, DEGRADED = 0, 3  # exit statuses of cv
 NOT_FORMATTED = 4  # exit status of "cv-SERVICE whose"
 
@@ -72,7 +72,7 @@ class Host:
         return edited or os.readlink(f'/proc/{pid}/exe').endswith(' (deleted)')
 
     def is_too_old(self, program: str) -> bool:
-        """Whether a daemon is of a version before 0.5, beside which today's daemons do not work."""
+        """Whether a daemon is of a version before 0.7, beside which today's daemons do not work."""
         version = re.search(r' (\d+)\.(\d+)', self.run(program, '--version'))
         return version is not None and (int(version[1]), int(version[2])) < OLDEST_VERSION
 

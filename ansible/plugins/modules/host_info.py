@@ -17,7 +17,7 @@ RETURN = '''
 packages: {description: 'What is installed, of client, gateway, journal, master and worker.', type: list, returned: success}
 clusters: {description: The cluster id of each service that has data., type: dict, returned: success}
 has_cluster_key: {description: Whether the host has the file., type: bool, returned: success}
-has_old_packages: {description: 'Whether a journal, master or worker before 0.5 is installed.', type: bool, returned: success}
+has_old_packages: {description: 'Whether a journal, master or worker before 0.7 is installed.', type: bool, returned: success}
 runs_old_daemons: {description: Whether one runs., type: bool, returned: success}
 intent: {description: What an interrupted run left for the journal to do., type: dict, returned: success}
 '''

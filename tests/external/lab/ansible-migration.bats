@@ -37,7 +37,7 @@ versions() { lab_run a cv node list --json | jq -r '[.[] | select(.role == "mast
 }
 
 @test "an upgrade of all hosts migrates the cluster, and keeps all data" {
-    play upgrade
+    play upgrade -e curvine_upgrade_remount=true
     [ "$(versions)" = "$(dpkg-deb --field "$PACKAGES"/curvine-master_*.deb Version)" ]
     [ "$(lab_run a cv cluster status --json | jq .feature_level)" = 13 ]
     stored_is_whole

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Ansible upgrades a cluster of 0.5, while a job rotates checkpoints. The tests build on each other.
+# Ansible upgrades a cluster of 0.7, while a job rotates checkpoints. The tests build on each other.
 
 bats_require_minimum_version 1.5.0
 load lab
@@ -7,6 +7,7 @@ load ansible
 load ../../compat/checkpoints
 
 s3_data=$LAB/s3/data
+TOP_LEVEL=$(awk '$2 == "META_FEATURE_LEVEL" { print $3 }' "$LAB_SOURCE/meta/format/meta_format.h")
 
 setup_file() { ansible_begin a client; }
 teardown_file() { lab_down; }
@@ -31,8 +32,8 @@ play_watched() { # as play
     lab_run client systemctl is-active job
 }
 
-@test "a job writes checkpoints to a cluster of 0.5" {
-    pack_release 1fe29778
+@test "a job writes checkpoints to a cluster of 0.7" {
+    pack_release 8fec694b
     inventory masters=a workers=a,client clients=client
     lab_in "$LAB_SOURCE/tests/s3/s3-client" bucket run
     sed -i 's|uri: s3://lab|uri: s3://run\n    mode: fs|; s|, max_staleness: .*|}|' "$SITE/group_vars/all/curvine.yml"
@@ -50,13 +51,12 @@ play_watched() { # as play
         lab_sh $host 'cmp /usr/bin/cv-worker /proc/$(systemctl show -P MainPID cv-worker)/exe'
     done
     run -0 lab_run a cv health
-    [[ $output == *"cv upgrade finish"* ]]
+    [[ $released == "$TOP_LEVEL" || $output == *"cv upgrade finish"* ]]
 }
 
 @test "the bucket has a whole checkpoint while the upgrade is finished, and then equals the mount" {
-    released=$(level)
     play_watched upgrade --limit a -e curvine_upgrade_finish=true
-    [ "$(level)" -gt "$released" ]
+    [ "$(level)" -eq "$TOP_LEVEL" ]
     lab_sh client 'systemctl stop job; cv sync flush --timeout 120s :/data; ! systemctl is-failed job'
     sums='cd "$1" && find [0-9]* latest -type f -exec md5sum {} + | sort'
     diff <(lab_sh client "$sums" /mnt/data) <(sh -c "$sums" - "$s3_data/run")

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A cluster of the packages of 89304fb, which knows no keys, is upgraded at once under load, then closed and encrypted. The load sees no error.
+# A cluster of the packages of 89304fb, which knows no keys, is upgraded at once, then closed and encrypted under load. The load sees no error.
 # LAB_RELEASE: bookworm (default), trixie. The tests build on each other.
 
 bats_require_minimum_version 1.5.0
@@ -82,13 +82,13 @@ stop_load() { # MOUNT
 
 @test "three hosts without keys are upgraded together, and the cluster stays open" {
     local host
+    stop_load old
     for host in a b c; do
         lab_packages $host
         install $host
     done
     for host in a b c; do lab_run $host systemctl restart --no-block cv-journal cv-master cv-worker; done
     lab_until 90 lab_run a cv cluster status
-    goes_on old
     lab_packages client
     install client
     lab_until 60 lab_run a cv upgrade finish
@@ -104,11 +104,9 @@ stop_load() { # MOUNT
         lab_run a cat /etc/curvine/cluster.key | lab_sh $host 'cat > key; install -g curvine -m 640 key /etc/curvine/cluster.key'
     done
     run -1 lab_run a cv auth close
-    [[ $output == *"is too old for keys"* ]]
     [[ $output == *"has no key"* ]]
     [[ $output != *"has no cluster key"* ]]
     lab_run a cv auth add hosts | lab_sh client 'umask 077; cat > key; mv key /etc/curvine/client.key'
-    stop_load old
     lab_run a cv auth close
     goes_on new
     lab_run a cv auth close --tls

@@ -1,11 +1,11 @@
 #!/usr/bin/env bats
-# A cluster of 0.4, or one of 0.6 below feature level 13, meets today's programs.
+# Today's programs refuse the daemons and clients before 0.7, and take over what those have stored.
 # run-bats: 90 s, long, once, disk
 load ../lib
 load ../shown
 load ../../compat/cluster
 
-ADVICE="before 0.5: stop all masters, journals and workers, upgrade them all"
+ADVICE="before 0.7: stop all masters, journals and workers, upgrade them all"
 
 setup_file() {
     OLD=$("$CV_ROOT/tests/compat/build-release" 44b6f37a 3>&-)
@@ -88,15 +88,9 @@ drains() {
         mkdir mnt
         run ! cv-fuse -c curvine.yaml :/ "$PWD/mnt"
         has "$ADVICE"
-        old start fuse cv-fuse -c curvine.yaml :/ "$PWD/mnt"
-        until_ok 20 test -d mnt/s
-        cmp mnt/s/new/1 expected/new/1
     fi
     restart journal master
     drains
-    [ -z "$(no_fuse)" ] || return 0
-    cmp mnt/s/new/large expected/new/large
-    stop fuse
 }
 
 # tests/unit/meta/test_meta_migration.c kills the leader after each step.
@@ -131,15 +125,17 @@ drains() {
     drains
 }
 
-@test "a cluster of 0.6 at level 12 is migrated by its first new leader, and can go back to 0.6" {
+@test "a cluster of 0.6 at level 12 is migrated once it is upgraded as a whole, and refuses the clients of 0.6" {
     OLD=$("$CV_ROOT/tests/compat/build-release" 1f151523 3>&-)
     old_cluster 3 "feature_level_max: 12"
     restart journal master
+    until_ok 30 grep "cv-worker 0.6.0 on .* refused.*$ADVICE" master.log
+    restart worker
     until_ok 30 is_migrated
     grep "master.feature_level_max is 12 and counts as 13" master.log
-    until_ok 30 has_worker
-    c fs cat :/s/new/large | cmp - expected/new/large
-    sed -i /feature_level_max/d curvine.yaml
-    old restart journal master
-    old drains
+    run -1 old c fs mkdir :/made
+    shown old-client <(echo "$output")
+    grep "(cv on .*) refused: it runs a version before 0.7" master.log
+    run -1 c fs stat :/made
+    drains
 }

@@ -1,11 +1,11 @@
 #!/usr/bin/env bats
-# The clients of 0.3 to 0.6 work with today's daemons. So do the daemons of 0.5 and 0.6, during an upgrade.
-# run-bats: 140 s, long, once, disk
+# The clients of 0.7 work with today's daemons. So do its daemons, during an upgrade.
+# run-bats: 60 s, long, once, disk
 load ../lib
 load ../replicas
 
 setup_file() {
-    OLD=$("$CV_ROOT/tests/compat/build-release" f159ccbd 3>&-)
+    OLD=$("$CV_ROOT/tests/compat/build-release" 3>&-)
     export OLD
 }
 
@@ -40,17 +40,7 @@ upgrade() { # DAEMON...
     c local up
 }
 
-upgrade_at_once() {
-    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
-    old cluster 2
-    attach_and_mount
-    upgrade worker worker-2 master journal
-    c mount :/ new
-    both_write migrated
-    finish_upgrade
-}
-
-upgrade_daemon_by_daemon() {
+@test "a cluster of the last release is upgraded daemon by daemon, and its old mount and cv work at each step" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     old cluster 2
     attach_and_mount
@@ -61,10 +51,6 @@ upgrade_daemon_by_daemon() {
     upgrade master
     both_write master
     upgrade worker
-    finish_upgrade
-}
-
-finish_upgrade() {
     until_ok 20 c upgrade finish
     c upgrade status --json | jq -ne "input.feature_level == $TOP_LEVEL"
     both_write finished
@@ -74,28 +60,10 @@ finish_upgrade() {
     c fsck
 }
 
-@test "a cluster of 0.3 is upgraded at once, and its old mount and cv work afterwards" {
-    upgrade_at_once
-}
-
-@test "a cluster of 0.4 is upgraded at once, and its old mount and cv work afterwards" {
-    OLD=$("$CV_ROOT/tests/compat/build-release" 44b6f37a 3>&-)
-    upgrade_at_once
-}
-
-@test "a cluster of 0.5 is upgraded daemon by daemon, and its old mount and cv work at each step" {
-    OLD=$("$CV_ROOT/tests/compat/build-release" 1fe29778 3>&-)
-    upgrade_daemon_by_daemon
-}
-
-@test "a cluster of the last release is upgraded daemon by daemon, and its old mount and cv work at each step" {
-    OLD=$("$CV_ROOT/tests/compat/build-release" 3>&-)
-    upgrade_daemon_by_daemon
-}
-
 @test "extended attributes that a master of 0.3 has queued leave those of other programs alone" {
     stored() { c sync flush --timeout 60s >&2 && getfattr -d behind/d | sed -n 's/^user\.//p' | xargs; }
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    OLD=$("$CV_ROOT/tests/compat/build-release" f159ccbd 3>&-)
     old cluster 1
     attach_and_mount
     mkdir old/behind/d
@@ -104,10 +72,12 @@ finish_upgrade() {
     setfattr -n user.theirs -v 2 behind/d
     old c sync pause :/behind
     setfattr -n user.c -v 1 old/behind/d
+    old c umount old
     upgrade worker master journal
-    setfattr -x user.b old/behind/d
+    c mount :/ new
+    setfattr -x user.b new/behind/d
     c sync resume :/behind
     [[ $(stored) == "a=1 "*"c=1 theirs=2" ]]
-    setfattr -x user.a old/behind/d
+    setfattr -x user.a new/behind/d
     [[ $(stored) != *a=1* ]]
 }

@@ -224,12 +224,6 @@ read_parts() { # KIB...
 @test "shards that stay open: hot cache, large load" { cross shards hot large; }
 
 # bats test_tags=long
-@test "a mount of 0.3 gives up its descriptors of shards that would displace a hot set" {
-    mount_bin=$("$CV_ROOT/tests/compat/build-release" f159ccbd 3>&-)
-    cross shards hot large
-}
-
-# bats test_tags=long
 @test "a large file that is read again and again replaces a hot set that nobody reads any more" {
     local cache_mib=1024 prefetched_before used_before
     far_start

@@ -251,13 +251,12 @@ epoch_has_the_bytes() {
     [ "$(c fs cat :/data/f)" = new ]
 }
 
-@test "the time of a set has passed when a cv of 0.5 returns" {
-    old=$("$CV_ROOT/tests/compat/build-release" 1fe29778 3>&-)
+@test "the time of a set has passed when cv returns" {
     touch versioning
     write f old 1000
     inventory
     attach
-    "$old/cv" --dir "$CLUSTER" freeze :/data
+    c freeze :/data
     write f new
     c freeze --check :/data
     c freeze s3://data :/again "${s3_params[@]}" --as-of "$(c freeze :/data --json | jq -r '.as_of[:19]')Z"

@@ -182,6 +182,51 @@ TEST(master_that_loses_the_lead_refuses_until_it_leads_again)
     cluster_fini(&k);
 }
 
+/* The head of 0.6, which ends before the field `program`. */
+static const struct wire_desc *old_head_desc(void)
+{
+    static struct wire_desc head;
+    head = *rec_op_head_desc();
+    for (head.field_count = 0; strcmp(head.fields[head.field_count].name, "program") != 0;)
+        head.field_count++;
+    return &head;
+}
+
+static int ask_with_old_head(void *arg)
+{
+    struct asked *a = arg;
+    struct wire_desc message = *message_desc(a->type);
+    struct wire_field head = message.fields[0];
+    head.nest = old_head_desc;
+    message.fields = &head;
+    message.field_count = 1;
+    rpc_client_call(a->c->client, &a->call, a->type, &message, a->message, clock_ns() + 300 * NS_PER_S);
+    return 0;
+}
+
+TEST(master_refuses_a_client_before_0_7_and_lets_its_session_expire)
+{
+    struct cluster k;
+    cluster_init(&k);
+    cluster_start(&k);
+    struct caller *old = caller_new(k.socket);
+    open_session(old);
+    const struct msg_session_renew renewal = {.session = old->session};
+    ck_ok(finish(ask(old, MSG_session_renew, &renewal)));
+    struct asked a = {.c = old,
+                      .type = MSG_getattr,
+                      .message = &(struct msg_getattr){.head.session = old->session},
+                      .call.done = asked_done,
+                      .lock = PTHREAD_MUTEX_INITIALIZER,
+                      .done = PTHREAD_COND_INITIALIZER};
+    loop_call(old->loop, ask_with_old_head, &a);
+    ck_assert_int_eq(asked_wait(&a), -CV_FORMAT_TOO_NEW);
+    ck_assert_int_eq(finish(ask(old, MSG_session_renew, &renewal)), -CV_FORMAT_TOO_NEW);
+    ck_ok(create(k.c, "a")); /* with an empty `program` */
+    caller_free(old);
+    cluster_fini(&k);
+}
+
 TEST(master_whose_proposal_is_refused_takes_it_back)
 {
     struct cluster k;

@@ -14,12 +14,12 @@ TEST(both_ends_refuse_a_daemon_before_0_5_and_no_client)
         int result;
     } peers[] = {
         {RPC_CLIENT, "cv 0.1.0", 0},
-        {RPC_WORKER, "cv-worker 0.5.0", 0},
+        {RPC_WORKER, "cv-worker 0.7.0", 0},
         {RPC_MASTER, "cv-master 0.10.0", 0},
         {RPC_MASTER, "cv-master 1.0.0", 0},
         {RPC_MASTER, "cv-master", 0},
         {RPC_WORKER, "cv-worker 0.1.0", -CV_DAEMON_TOO_OLD},
-        {RPC_MASTER, "cv-master 0.4.0", -CV_DAEMON_TOO_OLD},
+        {RPC_MASTER, "cv-master 0.6.0", -CV_DAEMON_TOO_OLD},
     };
     const struct rpc_self self = {.role = RPC_MASTER, .program = "cv-master " CV_VERSION};
     for (size_t n = 0; n < array_size(peers); n++) {

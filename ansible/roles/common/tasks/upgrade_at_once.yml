@@ -1,10 +1,10 @@
 ---
-# Clients pause from the first restart until the leader has migrated the cluster. The old daemons run until that restart,
+# Clients fail from the first restart until they are upgraded too. The old daemons run until that restart,
 # so the next run finds them if this one is interrupted.
 - name: Require all voters and workers
   ansible.builtin.assert:
     that: (_curvine_voters + groups.workers | default([])) | difference(ansible_play_hosts) | length == 0
-    fail_msg: This cluster has daemons before 0.5, so all its voters and workers must be upgraded together. Run this without --limit.
+    fail_msg: This cluster has daemons before 0.7, so all its voters and workers must be upgraded together. Run this without --limit.
     quiet: true
   run_once: true  # noqa: run-once[task]
 
