@@ -18,6 +18,7 @@
 #include "meta/lease/meta_catalog.h"
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_subtree.h"
+#include "meta/op/meta_early.h"
 #include "meta/op/meta_op.h"
 #include "meta/lease/meta_delegation.h"
 #include "meta/step/meta_provisional.h"
@@ -26,9 +27,6 @@
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
 #include "wire/meta_flags.h"
-
-#define SHIFT_MIN 12
-#define SHIFT_MAX 30
 
 #define WORKERS_BYTES  (META_REPLICAS_MAX * sizeof(uint64_t))
 #define RESPONSE_BYTES (WORKERS_BYTES + (DELEGATION_QUOTAS_MAX + 1ul) * DELEGATION_HEADROOM_BYTES)
@@ -41,11 +39,6 @@ struct changes_run {
     struct msg_changes_response response;
     bool hidden[DELEGATION_QUOTAS_MAX]; /* for each of msg.quotas: the quota lies outside the key's subtree */
 };
-
-static bool is_passing(int r)
-{
-    return r == -CV_NOT_PREPARED || r == -CV_BUSY || r == -ENOMEM;
-}
 
 /* --- one change --- */
 
@@ -68,59 +61,19 @@ static int give_back(struct changes_run *t, struct run *u)
     return 0;
 }
 
-static const struct change_kind {
-    uint16_t type;
-    enum { PLAIN, MAKES_INODE, BY_INODE } how;
-    int (*run)(struct run *u);
-} change_kinds[] = {
-#define KIND(name, how)                                                                                                \
-    {                                                                                                                  \
-        MSG_##name, how, op_##name                                                                                     \
-    }
-    KIND(setattr, BY_INODE),     KIND(create, MAKES_INODE),  KIND(write_commit, BY_INODE), KIND(close, PLAIN),
-    KIND(write_grant, BY_INODE), KIND(unlink, PLAIN),        KIND(rename, PLAIN),          KIND(mkdir, MAKES_INODE),
-    KIND(rmdir, PLAIN),          KIND(symlink, MAKES_INODE), KIND(mknod, MAKES_INODE),     KIND(link, PLAIN),
-    KIND(reassert, PLAIN),
-#undef KIND
-};
-
-/* Returns the kind of a change in a delegation's log, or NULL if no such log may have this change. */
-static const struct change_kind *kind_of(const struct changes_run *t, const struct rec_change *c)
-{
-    bool next_inode = c->inode == t->log.ids_from && c->inode < t->log.ids_to && c->block_shift >= SHIFT_MIN &&
-                      c->block_shift <= SHIFT_MAX;
-    for (const struct change_kind *k = change_kinds; k < change_kinds + array_size(change_kinds); k++)
-        if (k->type == c->type && (k->how == MAKES_INODE ? next_inode : !c->inode))
-            return k;
-    return NULL;
-}
-
-/*
- * Runs one change of a delegation's log as an ordinary operation. Supplementary groups are ignored, because the client
- * acknowledges no change that depends on them.
- */
+/* Runs one change of a delegation's log as an ordinary operation. */
 static int run_as_request(struct changes_run *t, struct run *u)
 {
-    struct meta_request *q = u->q;
     const struct rec_change *c = u->logged;
-    const struct change_kind *kind = kind_of(t, c);
-    int r = kind ? wire_decode(message_desc(c->type), c->body.p, c->body.n, &q->message) : -CV_BAD_MESSAGE;
-    if (r < 0)
-        return r;
-    const struct rec_op_head *h = &q->message.head;
-    if (q->one_user && (h->uid != t->msg.head.uid || h->gid != t->msg.head.gid))
-        return -EPERM;
-    q->caller = (struct meta_caller){
-        .session = t->msg.session, .uid = h->uid, .gid = h->gid, .pid = h->pid, .program = h->program};
-    q->data.n = 0;
-    r = meta_request_squash(q, c->type);
-    if (r == 0)
-        r = subtree_check_message(u, c->type);
-    if (r == 0)
-        r = kind->run(u);
-    t->log.ids_from += r == 0 && kind->how == MAKES_INODE;
+    const struct early_sender sender = {EARLY_DELEGATED, &t->msg.head, t->msg.session};
+    const struct early_kind *kind = early_kind_of(sender.log, c->type);
+    const bool has_next_id = c->inode == t->log.ids_from && c->inode < t->log.ids_to;
+    if (!kind || (kind->how == EARLY_MAKES_INODE ? !has_next_id || !early_block_shift_fits(c->block_shift) : c->inode))
+        return -CV_BAD_MESSAGE;
+    const int r = early_admit(u, &sender, kind, c->body) ?: kind->run(u);
+    t->log.ids_from += r == 0 && kind->how == EARLY_MAKES_INODE;
     /* Ignore a change to a file that is gone: a new leader may purge a nameless file before its last changes arrive. */
-    return r == -ESTALE && kind->how == BY_INODE ? 0 : r;
+    return r == -ESTALE && kind->how == EARLY_BY_INODE ? 0 : r;
 }
 
 static int run_change(struct changes_run *t, const struct rec_change *c)
@@ -310,7 +263,7 @@ static int execute_logged_changes(struct changes_run *t)
     if (u->q->one_user && (before.ids_to ? before.uid != t->msg.head.uid : u->q->opened_session != t->msg.session))
         return -EPERM;
     int r = t->msg.claim ? read_inode(u, t->msg.claim, &claimed) : 0;
-    if (is_passing(r) || (r = read_quotas(t)) < 0 || (r = buf_reserve(&u->q->data, RESPONSE_BYTES)) < 0)
+    if (early_is_passing(r) || (r = read_quotas(t)) < 0 || (r = buf_reserve(&u->q->data, RESPONSE_BYTES)) < 0)
         return r;
     if (!u->dry &&
         ((r = put_reserve(u, 0, 0)) < 0 || (r = session_slot(t->session, t->session->slot_count, &slot)) < 0))
@@ -319,7 +272,7 @@ static int execute_logged_changes(struct changes_run *t)
     if (!u->dry && !before.ids_to && ids_left(u, 1) < 0)
         return -CV_BUSY;
     r = run_changes(t);
-    if (u->dry || (is_passing(r) && t->log.sequence == before.sequence))
+    if (u->dry || (early_is_passing(r) && t->log.sequence == before.sequence))
         return r;
     t->session->awaited = false;
     give_ids(t);
@@ -328,7 +281,7 @@ static int execute_logged_changes(struct changes_run *t)
     t->response.done = t->log.sequence;
     t->response.terms = terms(t);
     t->response.headrooms = headrooms(t);
-    if (!is_passing(r) && (r < 0 || t->msg.last) && end_session(u, t->msg.session) == 0)
+    if (!early_is_passing(r) && (r < 0 || t->msg.last) && end_session(u, t->msg.session) == 0)
         t->response.ended = r < 0 ? (uint32_t)-r : CV_SESSION_ENDED;
     return 0;
 }

@@ -25,12 +25,9 @@
 #include "base/error.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/meta_replica.h"
-#include "meta/access/meta_subtree.h"
+#include "meta/op/meta_early.h"
 #include "meta/op/meta_op.h"
 #include "wire/meta_flags.h"
-
-#define SHIFT_MIN 12
-#define SHIFT_MAX 30
 
 struct replay {
     struct run *u;
@@ -39,38 +36,17 @@ struct replay {
     struct meta_slot_row state;
 };
 
+/* Unlike a delegation's change, a replayed one may have to wait for a listing, or for the return of a delegation. */
 static bool is_passing(int r)
 {
-    return r == -CV_NOT_PREPARED || r == -CV_NOT_LISTED || r == -CV_OWNED || r == -CV_BUSY || r == -ENOMEM;
-}
-
-static struct meta_caller caller_of(const struct rec_op_head *h, uint64_t session)
-{
-    return (struct meta_caller){.session = session,
-                                .uid = h->uid,
-                                .gid = h->gid,
-                                .groups = (const uint8_t *)h->groups.p,
-                                .group_count = h->groups.n / 4,
-                                .pid = h->pid,
-                                .program = h->program};
-}
-
-/* Does the change's caller c have only the sender's user and groups? The daemon has authenticated only the identity in
- * the head of the replay message. */
-static bool speaks_for(const struct replay *t, const struct meta_caller *c)
-{
-    const struct meta_caller sender = caller_of(&t->msg.head, 0);
-    bool same = c->uid == sender.uid && in_group(&sender, c->gid);
-    for (uint32_t k = 0; same && k < c->group_count; k++)
-        same = in_group(&sender, get_le32(c->groups + 4ul * k));
-    return same;
+    return early_is_passing(r) || r == -CV_NOT_LISTED || r == -CV_OWNED;
 }
 
 static bool may_create(const struct replay *t, const struct rec_provision *p)
 {
     const struct handle *h = handle_find(&t->u->m->sessions, p->handle);
-    return p->inode >= t->state.ids_from && p->inode < t->state.ids_to && p->block_shift >= SHIFT_MIN &&
-           p->block_shift <= SHIFT_MAX && (!h || h->session == t->session);
+    return p->inode >= t->state.ids_from && p->inode < t->state.ids_to && early_block_shift_fits(p->block_shift) &&
+           (!h || h->session == t->session);
 }
 
 static bool has_workers(const struct meta *m, struct text packed)
@@ -109,43 +85,20 @@ static void store_in_slot(struct run *u, struct slot *slot, uint16_t type)
             key_of(value, meta_slot_encode(&u->result, value)));
 }
 
-/* Returns the operation for a replayed message, or NULL if such a change is never provisional. */
-static int (*operation_of(uint16_t type))(struct run *)
-{
-    switch (type) {
-    case MSG_create: return op_create;
-    case MSG_unlink: return op_unlink;
-    case MSG_setattr: return op_setattr;
-    case MSG_setxattr: return op_setxattr;
-    case MSG_write_grant: return op_write_grant;
-    case MSG_write_commit: return op_write_commit;
-    default: return NULL;
-    }
-}
-
 static int run_as_request(struct replay *t, struct run *u, const struct rec_provisional *c)
 {
-    struct meta_request *q = u->q;
-    int (*operation)(struct run *) = operation_of(c->type);
-    const struct rec_op_head *h = &q->message.head;
+    const struct early_sender sender = {EARLY_PROVISIONAL, &t->msg.head, t->msg.session};
+    const struct early_kind *kind = early_kind_of(sender.log, c->type);
+    const struct rec_op_head *h = &u->q->message.head;
     struct slot *slot = NULL;
-    if (!operation || wire_decode(message_desc(c->type), c->body.p, c->body.n, &q->message) < 0 ||
-        h->slot >= t->session->slot_count)
-        return -CV_BAD_MESSAGE;
-    q->caller = caller_of(h, t->msg.session);
-    if (q->one_user && !speaks_for(t, &q->caller))
-        return -EPERM;
-    q->data.n = 0;
     u->new_id = c->type == MSG_create ? c->provision.inode : 0;
-    int r = meta_request_squash(q, c->type);
+    int r = kind ? early_admit(u, &sender, kind, c->body) : -CV_BAD_MESSAGE;
     if (r == 0)
-        r = subtree_check_message(u, c->type);
-    if (r == 0)
-        r = check_same(t, u, c->type);
+        r = h->slot < t->session->slot_count ? check_same(t, u, c->type) : -CV_BAD_MESSAGE;
     if (r == 0 && !u->dry)
         r = session_slot(t->session, h->slot, &slot);
     if (r == 0)
-        r = operation(u);
+        r = kind->run(u);
     if (r == 0 && slot)
         store_in_slot(u, slot, c->type);
     return r;
