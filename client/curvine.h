@@ -236,7 +236,7 @@ enum curvine_advice {
 enum curvine_condition {
     CURVINE_ALWAYS = 0,
     CURVINE_IF_ABSENT = 1,
-    /* The name still has if_inode and if_version, as in its curvine_attr. Errors: -EINVAL the master is too old. */
+    /* The name still has if_inode and if_version, as in its curvine_attr. */
     CURVINE_IF_SAME = 2,
     /* Like CURVINE_IF_ABSENT, but also for a bucket without conditional writes, if the file is the output of a job
      * or the attachment has exclusive=look. That bucket is only checked just before the write. By contrast, below cv
@@ -253,7 +253,7 @@ enum curvine_path_flag {
     CURVINE_PARENTS =
         4, /* make the missing directories before a new name: for MKDIR with its mode, else 0777 less umask */
     CURVINE_UNNAMED = 8, /* CREATE: the file has no name until CURVINE_PUBLISH, and is deleted if it is closed before */
-    CURVINE_NO_TRASH = 16, /* what the request removes or replaces bypasses the trash. An older master ignores it */
+    CURVINE_NO_TRASH = 16, /* what the request removes or replaces bypasses the trash */
     /* PUBLISH: the file gets owner, permissions and user.* attributes of the one that it replaces, if the caller may
      * write the replaced file. */
     CURVINE_KEEP_RIGHTS = 32,

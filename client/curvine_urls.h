@@ -103,7 +103,7 @@ int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const 
 
 /* curvine_hosts() for the files of 16 MiB or more in a directory, whose names sort after `after` and up to `last`.
  * It costs a request for each page. file() is called for each file, before each() is called for its blocks. It
- * leaves out files with very many written blocks, and an older master gives none. */
+ * leaves out files with very many written blocks. */
 int curvine_list_hosts(struct curvine *cv, const struct curvine_caller *caller, const char *directory,
                        struct curvine_text after, struct curvine_text last,
                        int (*file)(uint64_t inode, uint64_t size, void *arg),

@@ -321,7 +321,7 @@ int account_record(struct account *a, const struct curvine_attr *attr, struct ar
         struct curvine_request q cleanup(curvine_request_free) = {
             .op = CURVINE_GETXATTR, .inode = attr->inode, .name = {OBJECT_XATTR, TEXT(OBJECT_XATTR).n}};
         int r = curvine_run(a->cv, &q);
-        if (r < 0 && r != -ENODATA && r != -EOPNOTSUPP) /* an older master does not know the attribute's name */
+        if (r < 0 && r != -ENODATA)
             return r;
         text = arena_copy(arena, r < 0 ? TEXT("") : (struct text){q.data.p, q.data.n});
         record_cache_put(a->records, attr, text);

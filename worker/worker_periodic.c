@@ -63,7 +63,7 @@ struct worker_periodic {
     int found;
     uint32_t dropped, given_up;
     bool requesting_blocks;
-    bool paced;            /* the leader sets the pace of sweeps; an older leader does not */
+    bool paced;            /* the leader sets the pace of sweeps; false before its first response */
     int64_t credit;        /* blocks that the leader still lets this worker check */
     uint64_t requested_ns; /* when blocks_check was sent */
     uint32_t check_us;     /* the duration of the last check, for the next heartbeat */

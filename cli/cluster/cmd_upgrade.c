@@ -107,7 +107,7 @@ static const char *why_outdated(const struct upgrade *u, const struct rec_proces
     if (p->state == PROCESS_OUT)
         return NULL;
     if (!p->feature_level)
-        return p->state == PROCESS_SILENT ? "does not answer" : "does not check in (older version, or just died)";
+        return p->state == PROCESS_SILENT ? "does not answer" : "does not check in (it may just have died)";
     return p->feature_level < u->newest || compare_version(p->version, u->version) < 0 ? "has an older version" : NULL;
 }
 
@@ -119,8 +119,8 @@ static bool journal_is_in_contact(const struct upgrade *u, const struct raft_vie
     return false;
 }
 
-/* Lists the journals that do not check in with the leader as not up to date, since journals of earlier releases never
- * check in. Waits a while first, because a current journal may need a moment to find a new leader. */
+/* Lists the journals that do not check in with the leader as not up to date, since their versions are unknown. Waits
+ * a while first, because a journal may need a moment to find a new leader. */
 static int check_journals(struct upgrade *u, uint64_t deadline_ns)
 {
     char words[400];
@@ -132,8 +132,7 @@ static int check_journals(struct upgrade *u, uint64_t deadline_ns)
             if (r < 0)
                 return r;
         }
-        snprintf(words, sizeof(words),
-                 "the journal at %s does not check in (older version, down, or no cluster.masters)", m->address);
+        snprintf(words, sizeof(words), "the journal at %s does not check in (down, or no cluster.masters)", m->address);
         if (!journal_is_in_contact(u, m))
             note_left(u, host_of(m->address), words);
     }

@@ -268,7 +268,7 @@ static enum verdict verdict_of(const struct change *c, const struct rec_process 
 {
     enum verdict verdict = IN_EFFECT;
     if (p->revision != c->after.revision) {
-        *why = p->state == PROCESS_NO_CHECK_IN ? TEXT("it does not check in: an older version, or dead")
+        *why = p->state == PROCESS_NO_CHECK_IN ? TEXT("it does not check in, and may be dead")
                                                : TEXT("it gets the change when it is back");
         return NOT_REACHED;
     }

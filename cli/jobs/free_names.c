@@ -45,8 +45,6 @@ static int forget_files(const struct tree_entry *e, void *arg)
     int r = client_query(f->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(f->cli, FORGET_MS), &body);
     if (r < 0 || (r = msg_compare_response_decode(body.p, body.n, &a)) < 0)
         return tree_is_gone(r) ? 0 : r;
-    if (a.listed) /* an older master has only compared the directory, and forgotten nothing */
-        return -CV_LEVEL_TOO_LOW;
     f->names += a.gone;
     return 0;
 }

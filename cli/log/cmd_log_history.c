@@ -89,8 +89,6 @@ static int read_stream(struct history *h, struct curvine *cv, enum history_strea
             buf_fini(&body);
             return r;
         }
-        if (stream != HISTORY_SLOW && stream >= a.streams)
-            return -CV_UNKNOWN_MESSAGE;
         rec_for_each (history_entry, e, &a.entries) {
             h->oldest_ns = min(h->oldest_ns ?: UINT64_MAX, e.wall_ns);
             if (is_wanted(h, stream, &e))
@@ -150,11 +148,8 @@ static int history_read(struct cli *cli, struct history *h, int argc, char **arg
     for (enum history_stream stream = first; r == 0 && stream <= last; stream++)
         r = read_stream(h, cv, stream);
     if (r < 0)
-        return cli_fail(cli, r,
-                        r == -EPERM                ? AS_ADMINISTRATOR
-                        : r == -CV_UNKNOWN_MESSAGE ? "cv upgrade status"
-                                                   : NULL,
-                        "read the %s", first == HISTORY_SLOW ? "slow operations" : "history");
+        return cli_fail(cli, r, r == -EPERM ? AS_ADMINISTRATOR : NULL, "read the %s",
+                        first == HISTORY_SLOW ? "slow operations" : "history");
     if (h->damaged)
         cli_say(cli, "%u pages of the history are damaged, and left out\n", h->damaged);
     return CLI_OK;

@@ -32,10 +32,9 @@ static void add_money(struct out *o, bool known, int64_t amount)
         out_text(o, NULL);
 }
 
-static void add_savings(struct out *o, bool leader_counts, const struct rec_attachment_cost *m,
-                        const struct rec_savings *s)
+static void add_savings(struct out *o, const struct rec_attachment_cost *m, const struct rec_savings *s)
 {
-    const bool counted = leader_counts && (!m->partial || s->read_bytes), priced = m->priced;
+    const bool counted = !m->partial || s->read_bytes, priced = m->priced;
     out_number_if(o, counted, s->read_bytes);
     add_money(o, counted && priced, (int64_t)s->direct);
     add_money(o, counted && priced, (int64_t)s->direct_low);
@@ -65,7 +64,7 @@ static void add_attachment(struct out *o, const struct msg_costs_response *a, co
     add_money(o, m->priced, (int64_t)m->cost);
     out_colour(o, m->budget && m->cost > m->budget ? OUT_BAD : OUT_PLAIN);
     add_money(o, m->budget, (int64_t)m->budget);
-    add_savings(o, a->has_savings, m, &m->savings);
+    add_savings(o, m, &m->savings);
 }
 
 static struct out *verbs_of(const struct rec_attachment_cost *m)
@@ -131,7 +130,7 @@ static int print_teams(struct cli *cli, struct curvine *cv, const struct msg_cos
             add_path(o, m.path);
             out_number(o, s.fetched_bytes);
             add_money(o, m.priced && !m.partial, (int64_t)s.spent);
-            add_savings(o, true, &m, &s);
+            add_savings(o, &m, &s);
         }
     return cli_print(cli, take(o));
 }
@@ -140,7 +139,7 @@ static bool has_estimate(const struct msg_costs_response *a)
 {
     rec_for_each (attachment_cost, m, &a->attachments)
         if (m.priced)
-            return a->has_savings;
+            return true;
     return false;
 }
 
@@ -170,11 +169,8 @@ int cmd_cost(struct cli *cli, int argc, char **argv)
     if (status != CLI_OK || sizes)
         return status != CLI_OK ? status : cost_sizes_show(cli, cv);
     int r = cli_query(cv, MSG_costs, &question, &body, &response);
-    if (r == 0 && question.teams && !response.has_savings)
-        r = -CV_UNKNOWN_MESSAGE;
     if (r < 0)
-        return cli_fail(cli, r, r == -CV_UNKNOWN_MESSAGE ? "the leader is of an older release" : NULL,
-                        "ask for the costs");
+        return cli_fail(cli, r, NULL, "ask for the costs");
     status = question.teams ? print_teams(cli, cv, &response)
              : *path        ? print_one(cli, &response, text_of(path))
                             : print_all(cli, &response);

@@ -67,8 +67,8 @@ static int restart(struct restarting *t, const char *point)
     int r = request_restart(t, pid, &m);
     if (r == -ECONNREFUSED) {
         cli_say(t->cli,
-                "cv mount restart: the cv-fuse of '%s' (pid %d) has no supervisor here: it is of an earlier release,\n"
-                "or runs in a container\n  try: cv umount %s, and mount it again\n",
+                "cv mount restart: the cv-fuse of '%s' (pid %d) has no supervisor here: it may run in a "
+                "container\n  try: cv umount %s, and mount it again\n",
                 point, (int)pid, SHELL(point));
         return CLI_FAILED;
     }

@@ -40,7 +40,7 @@ static unsigned add_up(struct cli *cli, struct curvine *cv, const struct cluster
         const int r = volumes_query(cv, w, &body, &a);
         if (!a.curve.points.count && (w->up || w->in)) {
             cli_say(cli, "cv cost: the curve leaves out the worker " TEXT_FMT ": %s\n", TEXT_ARG(w->address),
-                    r == 0 ? "it is of an older release" : cv_error_text(r));
+                    r == 0 ? "it has none" : cv_error_text(r));
             missing++;
         }
         c->capacity += a.curve.capacity;

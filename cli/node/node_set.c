@@ -186,8 +186,7 @@ static bool map_lags(const struct node_set *s, bool absent)
 }
 
 /* Waits until the map of workers shows the maintenance, because a drain chooses its targets by that map. The leader
- * copies the maintenance record to the map at its next tick. A leader of an old release never does, so the wait is
- * limited. */
+ * copies the maintenance record to the map at its next tick. */
 static void await_map(const struct node_set *s, bool absent)
 {
     for (const uint64_t end_ms = clock_ms() + MAP_MS; clock_ms() < end_ms && map_lags(s, absent);)

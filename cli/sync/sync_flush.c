@@ -154,12 +154,11 @@ static int wait_for_all(struct flush *f)
     }
 }
 
-/* Tells the leader to begin the uploads now. A failure is ignored, since it only makes the wait longer: an older master
- * refuses the request, and a read-only key may not send it. */
+/* Tells the leader to begin the uploads now. A failure is ignored, since it only makes the wait longer: a read-only key
+ * may not send the request. */
 static void request_flush(struct sync_view *v, const struct rec_writeback_attachment *m)
 {
-    if (sync_view_is_whole(v, m) || sync_control(v, m->attachment, WRITEBACK_FLUSH_PART, 0) == -EINVAL)
-        (void)sync_control(v, m->attachment, WRITEBACK_FLUSH, 0);
+    (void)sync_control(v, m->attachment, sync_view_is_whole(v, m) ? WRITEBACK_FLUSH : WRITEBACK_FLUSH_PART, 0);
 }
 
 int sync_flush(struct cli *cli, const char *argument, unsigned flags)

@@ -141,7 +141,7 @@ void client_notices_lost(struct curvine *cv)
         client_view_reset(client_view_of(cv), clock_ns());
     client_open_cache_drop(cv, 0);
     client_local_open_forget(cv, 0);
-    s->catalogs &= cv->state == CLIENT_OPEN; /* the next leader may be an older version, without catalogs */
+    s->catalogs &= cv->state == CLIENT_OPEN; /* until the next leader has renewed the session */
     s->missed |= s->holder != 0;
     s->last_notice_ns = clock_ns();
     s->holder = 0;

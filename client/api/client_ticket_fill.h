@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Implements CURVINE_FILL_TICKETS: one catalog_renew request fills the tickets of many paths, for all processes that
- * share them. A ticket that it does not fill is left to an ordinary lookup, which can wait for a store. An older leader
- * renews only the directories' tickets.
+ * share them. A ticket that it does not fill is left to an ordinary lookup, which can wait for a store.
  */
 #pragma once
 

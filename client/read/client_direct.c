@@ -64,7 +64,7 @@ static int take_response(struct direct_call *x, int result, const struct rpc_fra
     int r = client_whole_on_response(x->worker, &x->opening, result, f, &b);
     if (r < 0)
         return r;
-    /* An older worker sends no second descriptor, or another request has stored the extent first. */
+    /* The worker has sent no second descriptor, or another request has stored the extent first. */
     if (f->fd_count < 2 || d->backings[index]) {
         client_backing_unref(b);
         return d->backings[index] ? 0 : -EOPNOTSUPP;

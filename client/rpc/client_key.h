@@ -13,5 +13,5 @@
 /* Fetches a key from the leader. Without an id, it fetches the newest key of this holder. Errors: those of MSG
  * key_secret and of client_query(). */
 int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct auth_key *ret);
-/* Appends the path that this key is confined to, if any. An older master does not report it. */
+/* Appends the path that this key is confined to, if any. */
 int client_key_subtree(struct curvine *cv, struct text id, struct buf *path);

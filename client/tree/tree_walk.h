@@ -78,8 +78,8 @@ static inline int tree_walk(struct curvine *cv, const char *path, enum tree_orde
     return tree_walk_run(&(struct tree_walk){cv, NULL, order, depth_max, each, arg}, path, error_path, size);
 }
 
-/* Checks with CURVINE_REMOVE_CHECK whether a name may be removed, also with masters of older releases. Call it
- * before removing several names. */
+/* Checks with CURVINE_REMOVE_CHECK whether a name may be removed.
+ * Call it before removing several names. */
 int tree_check_removal(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t path_flags,
                        struct curvine_attr *ret);
 

@@ -130,8 +130,6 @@ static void on_grant(struct client_master_call *m, int result)
     if (in->overwrites.ours == OVERWRITE_REQUESTED)
         in->overwrites.ours = result == 0 ? OVERWRITE_ALLOWED : OVERWRITE_NO;
     struct client_extent *renewed = client_extent_find(in, in->pending.grant_first);
-    /* Our request for a new epoch counts as done even if the grant has the old one, since an older master gives no new
-     * epoch. */
     if (result == 0 && renewed && in->writer->grant_renews) {
         renewed->renews = false;
         renewed->late = 0;

@@ -401,13 +401,6 @@ void cvfs_op_create(struct cvfs_request *r)
     cvfs_submit(r, created);
 }
 
-static void created_unnamed(struct cvfs_request *r)
-{
-    if (r->q.result == -ENOENT) /* an older master needs a name; programs have a fallback for EOPNOTSUPP */
-        r->q.result = -EOPNOTSUPP;
-    created(r);
-}
-
 void cvfs_op_tmpfile(struct cvfs_request *r)
 {
     const struct fuse_create_in *in = r->arg;
@@ -415,7 +408,7 @@ void cvfs_op_tmpfile(struct cvfs_request *r)
     r->q.mode = in->mode;
     r->q.umask = in->umask;
     r->scratch = r->q.flags = (in->flags & ~(uint32_t)O_TMPFILE) | OPEN_UNNAMED;
-    cvfs_submit(r, created_unnamed);
+    cvfs_submit(r, created);
 }
 
 /* ---- closing ----------------------------------------------------------------------------------------------------------------- */

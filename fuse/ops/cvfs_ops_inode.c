@@ -195,8 +195,6 @@ static bool is_unsupported_xattr(const struct cvfs_request *r)
 static void got_value(struct cvfs_request *r)
 {
     uint32_t size = ((const struct fuse_getxattr_in *)r->arg)->size;
-    if (r->q.result == -EOPNOTSUPP && r->q.op == CURVINE_GETXATTR && is_acl(r))
-        r->q.result = -ENODATA; /* an older master gives EOPNOTSUPP, after which the kernel would deny all access */
     if (r->q.result < 0) {
         cvfs_reply_error(r, r->q.result);
     } else if (size == 0) { /* the caller queries the length */

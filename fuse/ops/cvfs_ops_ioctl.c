@@ -25,8 +25,8 @@ static void respond(struct cvfs_request *r)
         struct fuse_ioctl_out head;
         struct fsxattr value;
     } out = {0};
-    if (r->q.result < 0) /* an older master gives EINVAL */
-        return cvfs_reply_error(r, r->q.result == -EINVAL ? -EOPNOTSUPP : r->q.result);
+    if (r->q.result < 0)
+        return cvfs_reply_error(r, r->q.result);
     if (in->cmd == d->set)
         cvfs_touch(r->fs, r->q.inode);
     out.value.fsx_xflags = (r->q.attr.flags & CURVINE_IMMUTABLE ? d->immutable : 0) |

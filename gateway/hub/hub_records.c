@@ -24,8 +24,8 @@ static int read_place(struct hub_call *c, const char *place, struct text *ret)
     return (int)min(r, (int64_t)0);
 }
 
-/* Reads a metadata record of the repository. Errors: -ENOENT the Hub has no such record, the leader is of release 0.5,
- * or the bucket is no attachment of hf://. */
+/* Reads a metadata record of the repository. Errors: -ENOENT the Hub has no such record, or the
+ * bucket is no attachment of hf://. */
 static int read_record(struct hub_call *c, const char *what, struct text *ret)
 {
     struct buf place cleanup(buf_fini) = {0};

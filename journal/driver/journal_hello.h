@@ -29,7 +29,7 @@ enum peer_channel {
 };
 #define PEER_CHANNELS 5
 
-/* Bits of `features`, which older journals leave 0. */
+/* Bits of `features`. */
 enum peer_feature {
     /* The sender is a member in its log's configuration. So its incarnation really exists, and is not just a number
      * that was given to an empty log (cv-journal join --incarnation). Only such a sender makes a node of an earlier

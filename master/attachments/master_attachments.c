@@ -51,7 +51,7 @@ static int copy(struct buf *texts, struct text *t)
 }
 
 /* Returns whether the receiver needs this parameter. Some parameters concern only the namespace, and workers do not
- * need them. A worker of an older release would refuse an attachment that has them. */
+ * need them. */
 static bool is_needed(struct text param, bool for_worker)
 {
     if (text_equal(param, TEXT(ATTACHMENT_PREFETCH))) /* every worker at its feature level knows this parameter */

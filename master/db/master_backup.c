@@ -143,7 +143,7 @@ static int note_former(struct filler *f, const struct meta_worker_row *row)
 }
 
 /* Removes all workers from a restored copy, as cv node remove --force does. They cannot join the copy, but may still
- * serve the original cluster. A client of 0.5 would otherwise write to them. */
+ * serve the original cluster. */
 static int remove_workers(struct master_store *s, struct master_batch *b)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lists all processes of the cluster. Programs of earlier releases do not check in, so the leader adds them from the
+/* Lists all processes of the cluster. A process that has died does not check in, so the leader adds it from the
  * table of workers and from the sessions. */
 #include "base/bound.h"
 #include "base/clock.h"

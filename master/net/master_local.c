@@ -205,7 +205,6 @@ static int serve_worker_register(struct local_request *o)
         r = register_unless_removed(o, &m);
     o->response.registered.attachments_version = attachments_version(o);
     o->response.registered.incarnation = incarnation(o);
-    o->response.registered.bundles = o->response.registered.volumes = true;
     if (r == 0)
         master_applier_poke(o->n->applier); /* the applier stores the worker's row */
     return r;
@@ -217,7 +216,6 @@ static int serve_worker_heartbeat(struct local_request *o)
     int r = msg_worker_heartbeat_decode(o->rpc->body, o->rpc->header.body_len, &m);
     if (r == 0)
         r = master_workers_heartbeat(o->workers, &m, o->now_ns, &o->response.heartbeat, &o->texts);
-    o->response.heartbeat.bundles = o->response.heartbeat.volumes = true;
     o->response.heartbeat.forgets = o->response.heartbeat.expires && has_too_many_names(o);
     if (r == 0) {
         master_workers_receive_worker_report(o->workers, m.worker, m.report, o->now_ns);
@@ -321,8 +319,8 @@ static void note_incarnation(struct master_net *n, const struct rpc_request *rpc
 
 /*
  * Returns whether to refuse a client that has known the leader of another cluster. Its caches and grants name that
- * cluster's workers, and a restored cluster even has its session. A client of 0.5 would not notice the change. Two are
- * exempt: a client without a term, which has only read the id from a file, and cv top, which keeps no state.
+ * cluster's workers, and a restored cluster even has its session. Two are exempt:
+ * a client without a term, which has only read the id from a file, and cv top, which keeps no state.
  */
 static bool refuses_requester(struct master_net *n, struct rpc_request *rpc)
 {

@@ -184,7 +184,7 @@ static void take_row(struct repair_queue *q, struct file *f, const struct rec_re
     if (row->state == REPAIR_DUE && row->runner)
         task_add(q, f, row);
     else if (row->state == REPAIR_DUE)
-        file_held_up(f, row->index, -ENOTSUP, "its workers run an earlier release: upgrade one of them", TEXT(""));
+        file_held_up(f, row->index, -ENOTSUP, "none of its workers takes repairs", TEXT(""));
     else if (row->state == REPAIR_WRITER)
         file_held_up(f, row->index, -ETXTBSY, "open for writing by ", row->writer);
     else if (row->state == REPAIR_WORKER)

@@ -42,7 +42,7 @@ static void on_report(struct rpc_call *call, int result, const struct rpc_frame 
     struct top_peer *p = container_of(call, struct top_peer, call);
     struct top *t = p->top;
     struct top_node *n = p->client ? top_nodes_find(&t->nodes, ROW_MASTER, p->id) : NULL;
-    if (n && f) /* even an older master's refusal shows that it is alive */
+    if (n && f) /* even a refusal shows that it is alive */
         top_nodes_report(&t->nodes, ROW_MASTER, p->id,
                          (struct text){(const char *)f->data, min(f->header.data_len, (uint32_t)REPORT_BYTES_MAX)},
                          false, clock_ns());

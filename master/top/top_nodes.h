@@ -74,7 +74,7 @@ void top_nodes_set_state(struct top_nodes *t, struct top_node *n, const char *st
  * were lost or are back. */
 void top_nodes_sweep(struct top_nodes *t, enum row_kind kind, uint64_t now_ns);
 
-/* Takes a node's report, which is empty for older programs. */
+/* Takes a node's report, which may be empty. */
 void top_nodes_report(struct top_nodes *t, enum row_kind kind, uint64_t id, struct text report, bool last,
                       uint64_t at_ns);
 void top_nodes_tick(struct top_nodes *t, uint64_t now_ns);

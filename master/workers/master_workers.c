@@ -472,15 +472,13 @@ void master_workers_drop(struct master_workers *w, uint64_t inode, uint64_t size
     push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = size, .epoch = epoch});
 }
 
-/* Notifies all workers that the inode's written blocks are uploaded. The notice is encoded so that a worker of an older
- * release takes it for a truncation that removes nothing. */
+/* Notifies all workers that the inode's written blocks are uploaded. */
 void master_workers_saved(struct master_workers *w, uint64_t inode, uint64_t base_version)
 {
     push_to_all(w, (struct rec_worker_drop){.inode = inode, .size = INT64_MAX, .saved = base_version});
 }
 
-/* Orders all workers to reject writes under these epochs. A worker of an older release takes that for a truncation that
- * removes nothing. */
+/* Orders all workers to reject writes under these epochs. */
 void master_workers_fence(struct master_workers *w, uint64_t inode, uint64_t from_epoch, uint64_t to_epoch)
 {
     push_to_all(w, (struct rec_worker_drop){
@@ -489,8 +487,7 @@ void master_workers_fence(struct master_workers *w, uint64_t inode, uint64_t fro
 
 /* ---- heartbeats --------------------------------------------------------------------------------------------------------- */
 
-/* Returns whether the worker may delete expired files. Its clock must not be ahead, because a worker of an older
- * release compares the times of files with its own clock. */
+/* Returns whether the worker may delete expired files. Its clock must not be ahead. */
 static bool may_expire_files(const struct worker *k)
 {
     return k->up && k->registered && k->in && !master_symptoms_clock_is_ahead(&k->symptoms);

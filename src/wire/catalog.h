@@ -18,7 +18,7 @@ enum catalog_page_flag {
     CATALOG_EXPLAIN = 2, /* return no page and no lease; only report why the catalog lacks this inode, if it does */
 };
 
-/* lookup.single, open.single: which files the client can open without a handle. An older leader ignores it. */
+/* lookup.single, open.single: which files the client can open without a handle. */
 enum catalog_single_use {
     SINGLE_NONE = 0,
     SINGLE_READ_ONLY = 1, /* files of read-only attachments */
@@ -36,7 +36,7 @@ enum catalog_single_use {
 
 /* Why the catalog lacks a file: catalog_page_response.left_out. Values are retired, never reused. */
 enum catalog_left_out {
-    CATALOG_NOT_SAID = 0, /* an older leader gives no reason */
+    CATALOG_NOT_SAID = 0, /* no reason is given */
     CATALOG_HAS_IT = 1,
     CATALOG_NO_STORE = 2,
     CATALOG_UNSAVED = 3,
@@ -81,7 +81,7 @@ struct catalog_state {
      * the session has no lease. */
     uint64_t attachment_state;
     uint64_t now_ns, until_ns; /* by the leader's clock: the time now, and until when the path is fresh */
-    uint64_t directory;        /* the directory's inode; 0: an older leader */
+    uint64_t directory;        /* the directory's inode */
     /* The client renews its lease in the last renew_ms before until_ns. Uses in that time count when the leader decides
      * whether to list the directory again. Not encoded. If 0, until_ns is earlier by that margin instead, so that the
      * client looks the path up again in time. */

@@ -17,8 +17,7 @@ enum fsck_range {
     FSCK_XATTRS,
     FSCK_INLINE,
     FSCK_ORPHANS,
-    /* The ranges from here on also return only damaged rows, with the row's key as its name. An older master returns
-     * -EINVAL. */
+    /* The ranges from here on also return only damaged rows, with the row's key as its name. */
     FSCK_TRASH,
     FSCK_WRITEBACK,
     FSCK_COUNTER_ROWS,

@@ -25,9 +25,7 @@ enum block_request_flag {
      * fetched their whole chunk. A fill then returns -EAGAIN, and the client sends block_read instead. */
     BLOCK_RANDOM = 1 << 9,
     BLOCK_HOST_COPY = 1 << 12, /* read, fill: fetch a copy from the block's owner. -CV_NO_SPACE if it cannot be kept */
-    /* Open, only from clients of 0.5: after each read, the client checks the cache file's size against the response's
-     * field `padding`. */
-    BLOCK_WANTS_SIZE = 1 << 13,
+    /* 1 << 13 is retired. */
     BLOCK_FOLLOWS_MOVES = 1 << 14, /* open: the client checks the table of generations before each read */
     BLOCK_OPEN_AGAIN = 1 << 15,    /* open: the client has the block open, so this is no new use of it */
     /* In block_read and block_fill: during a long fetch from the store, the worker may respond -CV_STORE_WORKS to show

@@ -5,7 +5,7 @@
  * escaped name sorts elsewhere than its key. So the client continues with an ordinary listing from the start, and
  * leaves out the names of the early page.
  *
- * A page is early if it is not the last, and its directory has ATTR_INCOMPLETE. Older masters ignore the flag, and wait.
+ * A page is early if it is not the last, and its directory has ATTR_INCOMPLETE.
  */
 #pragma once
 

@@ -3,7 +3,7 @@
 #pragma once
 
 /* readdir.flags, with READDIR_ATTR and without READDIR_TAGS: the tag of a large file is its encoded layout, unless that has very many
- * extents or the page has no space for it. Older masters ignore it. */
+ * extents or the page has no space for it. */
 #define READDIR_LAYOUTS 0x200u
 
 /* A file of this size counts as large; LocatedStatus.java repeats the number. */

@@ -13,8 +13,7 @@
 #define TAG_IMPLICIT "-"
 /* The first line of OBJECT_XATTR for a directory for which another program has written the object "dir/". */
 #define TAG_MARKED "/"
-/* op_head.flags of an rmdir, beside enum op_flag: -CV_CONFLICT unless the directory has TAG_IMPLICIT. An older
- * master ignores it. */
+/* op_head.flags of an rmdir, beside enum op_flag: -CV_CONFLICT unless the directory has TAG_IMPLICIT. */
 #define OP_IF_IMPLICIT (1u << 28)
 /* op_head.flags of an unlink_same: fail with -CV_CONFLICT if the file is open. With this flag or OP_IF_IMPLICIT, so
  * does the removal of a directory that has a quota or an access key's subtree at or below it. In a quota_get, the flag
@@ -51,7 +50,7 @@ static inline bool exceeds_object(uint32_t attr_flags, uint64_t size)
     return size > OBJECT_BYTES_MAX && attr_flags & (ATTR_PUBLISHES | ATTR_IN_BUCKET);
 }
 
-/* Bits of op_head.flags, which an older master ignores. */
+/* Bits of op_head.flags. */
 #define OP_MAY_BE_OLD  (1u << 25) /* a listing of any age will do: the bucket will check the condition */
 #define OP_QUERY_STORE (1u << 26) /* lookup with --rw: query the store for this one name */
 /* Follow S3's rules: an unlink deletes whatever object the key has, and neither an unlink nor a mkdir creates an object

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tells the two causes of CV_SYNC_CONFLICT apart. Usually the key that a step writes has another program's object. But
- * the object that the step takes its content from may also be gone. The error is the same for both, since scripts and
- * older masters match on it. So the worker's message says which it is. Any other message counts as the usual cause.
+ * the object that the step takes its content from may also be gone. The error is the same for both, since scripts
+ * match on it. So the worker's message says which it is. Any other message counts as the usual cause.
  */
 #pragma once
 

@@ -274,8 +274,7 @@ static int take_files(struct directory *d, const struct rpc_frame *f)
 }
 
 /* Take the master's list of a directory's next files. After an error, new misses in the attachment start no prefetching
- * for a minute. The master refuses if the attachment forbids prefetching, and an older master does not know the
- * request. */
+ * for a minute. The master refuses if the attachment forbids prefetching. */
 static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct directory *d = container_of(call, struct directory, call);

@@ -77,8 +77,7 @@ static void request_sums(struct copy *c, struct part *p)
         p->sums[k] = get_le64(a.sums.p + 8ul * k);
 }
 
-/* Compute the earlier versions with the same content (the lineage, block_lineage.h) that all sources have in common. A
- * source of an earlier release has none. */
+/* Compute the earlier versions with the same content (the lineage, block_lineage.h) that all sources have in common. */
 static void share_lineage(struct copy *c)
 {
     for (const struct part *p = c->parts; p < c->parts + c->sources; p++) {

@@ -2,8 +2,7 @@
 /*
  * Caches what a client may do at this worker. Daemons and the cluster key pass. For a client key, and for a plain user
  * of this host, the worker queries the leader for capabilities: the role, and the rights to each file, for some
- * seconds. They come from the leader directly, so the client has nothing to forge or to pass on, and older clients need
- * not know of them.
+ * seconds. They come from the leader directly, so the client has nothing to forge or to pass on.
  *
  *      request --> known, and still valid? -- yes --> served, or refused
  *                        | no                              ^

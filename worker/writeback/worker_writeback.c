@@ -141,7 +141,6 @@ static void request_tasks(struct taker *k)
         .slots = free_slots(k),
         .slots_large = (uint32_t)bound(worker_sync_large) - k->tasks.large,
         .responded_ns = k->responded_ns,
-        .early = true,
     };
     k->requesting = true;
     k->requested_ns = clock_ns();

@@ -63,7 +63,7 @@ class Host:
         return int(values['MainPID']), time.monotonic() - int(values['ExecMainStartTimestampMonotonic']) / 1e6
 
     def outdated(self, service: str) -> bool:
-        """Whether the service runs with an older program or configuration than the host has now."""
+        """Whether the service runs with another program or configuration than the host has now."""
         pid, age = self.unit(service)
         if not pid:
             return False

@@ -51,7 +51,7 @@ def update(host: Host, found: dict, uri: str, mode: str, lines: str) -> bool:
     if not lines:
         return False
     result = host.cv('mount', 'update', found['path'], *FROM_STDIN, *(['--check'] if host.check_mode else []), stdin=lines)
-    return not result or result['changed']  # an older cv does not say
+    return result['changed']
 
 
 def set_freeze(host: Host, path: str, mode_shown: str, freeze: Any) -> dict:

@@ -33,17 +33,14 @@ type condition struct{ Type, Status string }
 type pod struct {
 	Metadata api.Meta
 	Spec     struct {
-		NodeName    string
-		Containers  []api.Object
-		Tolerations []toleration
+		NodeName   string
+		Containers []api.Object
 	}
 	Status struct {
 		Phase      string
 		Conditions []condition
 	}
 }
-
-type toleration struct{ Key, Effect string }
 
 func (p *pod) ready() bool {
 	return p.Metadata.DeletionTimestamp == "" && slices.Contains(p.Status.Conditions, condition{"Ready", "True"})

@@ -153,11 +153,7 @@ func (k *Keeper) guardImage() string {
 }
 
 // upgradeGuard changes the pod in place, so the node is never without one.
-// But a guard of version 0.4 tolerates every taint, which cannot be changed: the next round makes a new one.
 func (k *Keeper) upgradeGuard(ctx context.Context, h *host) error {
-	if slices.Contains(h.guard.Spec.Tolerations, toleration{}) {
-		return k.deleteGuard(ctx, h)
-	}
 	for _, container := range h.guard.Spec.Containers {
 		if container["name"] == "guard" {
 			container["image"] = k.guardImage()

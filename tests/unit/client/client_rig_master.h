@@ -82,7 +82,7 @@ static inline void rig_grant(struct rig *g, struct rpc_request *q)
         if (moves)
             f->rows[b].replicas[0] = g->workers[f->rows[b].replicas[0] == g->workers[0].id].id;
         else if (f->rows[b].there && f->rows[b].granted_to == m.head.session &&
-                 !(b == m.first_block && m.flags & GRANT_RENEW && !g->keeps_epochs))
+                 !(b == m.first_block && m.flags & GRANT_RENEW))
             continue;
         f->rows[b].before = f->rows[b].there ? f->rows[b].epoch : 0;
         if (!raised)

@@ -125,7 +125,6 @@ struct rig {
     _Atomic int refuse_commit;
     _Atomic int refuse_grants;  /* so many of the next ones find no worker */
     _Atomic bool moves_unasked; /* a grant moves an empty block, as after a request that its client had given up */
-    _Atomic bool keeps_epochs;  /* it does not know GRANT_RENEW */
     _Atomic bool hold_commit;   /* the next one waits for rig_commit_go() */
     struct rpc_request *_Atomic held_commit;
     _Atomic bool hold_grant; /* the next one is given at once, and answered by rig_grant_go() */

@@ -390,17 +390,6 @@ TEST(fsync_fails_if_a_replica_that_lost_its_power_may_have_been_the_source_of_a_
     ck_error(fsync_after_renewal(true), -CV_WRITES_LOST);
 }
 
-TEST(writes_go_on_if_an_older_master_gives_no_new_epoch)
-{
-    struct curvine *cv = with_two_workers();
-    struct curvine_file *f = with_a_late_write(cv);
-    rig.keeps_epochs = true;
-    ck_assert_int_eq(curvine_pwrite(f, part, PART, PART), PART);
-    release_late_write();
-    ck_ok(curvine_fsync(f));
-    end_file(cv, f);
-}
-
 TEST(acknowledged_bytes_that_a_move_leaves_behind_are_reported)
 {
     struct curvine *cv = with_two_workers();

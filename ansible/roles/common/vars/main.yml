@@ -19,7 +19,6 @@ _curvine_dirs:
   worker: "{{ curvine_worker_dirs | map('regex_replace', '^[^/]*', '') | list }}"
 # The journal sends and receives snapshots in the directory of its master.
 _curvine_snapshots_elsewhere: "{{ 'masters' in group_names and curvine_master_dir != '/var/lib/curvine/master' }}"
-# Only if they are set: earlier releases refuse them.
 _curvine_replicas: "{{ {'master': {'replicas': curvine_replicas | int}} if curvine_replicas | int else {} }}"
 _curvine_temporary: "{{ {'worker': {'temporary': true}} if curvine_worker_temporary | bool else {} }}"
 _curvine_rack: "{{ {'worker': {'rack': curvine_rack}} if curvine_rack else {} }}"

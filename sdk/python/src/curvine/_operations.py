@@ -206,13 +206,9 @@ def check_removal(handle: Handle, paths: list[str]) -> Operation[None]:
     """Raise what removing these trees would raise, as far as the master knows that beforehand."""
     for path in paths:
         _check_name(path)
-        try:
-            yield Request(handle, native.REMOVE_CHECK, path)
-            if os.geteuid() and stat.S_ISDIR(mode := (yield from attr(handle, path, follow=False)).mode):
-                yield from _check_below(handle, path, mode)
-        except OSError as refusal:
-            if refusal.errno != errno.ENOSYS:  # an older master
-                raise
+        yield Request(handle, native.REMOVE_CHECK, path)
+        if os.geteuid() and stat.S_ISDIR(mode := (yield from attr(handle, path, follow=False)).mode):
+            yield from _check_below(handle, path, mode)
 
 
 def remove_all(handle: Handle, paths: list[str], recursive: bool) -> Operation[None]:
