@@ -23,7 +23,6 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "master/attachments/master_params.h"
 #include "master/core/master_sessions.h"
 #include "master/import/master_import_names.h"
 #include "master/net/master_keys.h"
@@ -37,7 +36,6 @@
 #include "master/workers/master_workers.h"
 #include "master/writeback/master_describe.h"
 #include "report/rows.h"
-#include "meta/access/meta_access.h"
 #include "rpc/rpc_metrics.h"
 #include "rpc/rpc_probe.h"
 #include "wire/meta_flags.h"
@@ -98,20 +96,6 @@ static void fetch_done(struct io_op *op, int result)
         fetch_failed(q, result, clock_ns());
     else
         net_schedule(q);
-}
-
-/* Returns the error for a request that is refused without running the core, or 0. */
-static int early_error(const struct net_request *q, uint64_t now)
-{
-    if (atomic_load_explicit(&q->rpc->cancelled, memory_order_relaxed))
-        return -CV_CANCELLED;
-    if (q->rpc->deadline_ns < now)
-        return -CV_DEADLINE;
-    if (!master_core_leads(q->net->core))
-        return -CV_NOT_LEADER;
-    /* After a missed failover, CV_NOT_LEADER makes a client of any release search for the leader and report its handles
-     * again. */
-    return master_peer_missed_failover(rpc_peer_user(q->rpc->peer), q->net->core->led_since_ns) ? -CV_NOT_LEADER : 0;
 }
 
 /* The next stage of a request. An outcome of 0 or a negative error is the request's response instead. */
@@ -177,7 +161,7 @@ static bool may_list_into_reserve(const struct net_request *q)
 static int run_one(struct net_request *q, uint64_t now)
 {
     struct master_core *c = q->net->core;
-    int r = early_error(q, now);
+    int r = net_early_error(q, now);
     q->base.certain = r < 0;
     if (r < 0)
         return r;
@@ -237,14 +221,6 @@ static void listed_run(struct loop_job *job)
     r < 0 ? net_respond(q, r, clock_ns()) : net_schedule(q);
 }
 
-/* Returns the deadline for an operation on a store. The store's error says more than a timeout, so it has to arrive in
- * time. */
-static uint64_t store_deadline_ns(const struct net_request *q)
-{
-    const uint64_t end_ns = q->rpc->deadline_ns;
-    return end_ns == UINT64_MAX ? 0 : end_ns - min((end_ns - min(end_ns, q->received_ns)) / 8, 3 * NS_PER_S);
-}
-
 /* Without the lock: lets the request wait for the import of the names that it lacks. */
 static void list_names(struct net_request *q, uint64_t now)
 {
@@ -265,7 +241,7 @@ static void list_names(struct net_request *q, uint64_t now)
     if (q->op == MASTER_OP_object_describe || q->op == MASTER_OP_object_tag || q->op == MASTER_OP_object_list ||
         q->op == MASTER_OP_writeback_strays) {
         assert(!q->describe);
-        const struct master_describe_requester requester = {store_deadline_ns(q), &q->rpc->cancelled, n->loop,
+        const struct master_describe_requester requester = {net_store_deadline_ns(q), &q->rpc->cancelled, n->loop,
                                                             &q->wait.job, &q->wait.result};
         if (master_describe_start(n->o->ufs, &q->base.meta, requester, &q->describe) < 0)
             net_respond(q, -ENOMEM, now);
@@ -363,175 +339,6 @@ static void on_iteration_end(struct loop_hook *hook)
         net_release_waiting(n, clock_ns());
 }
 
-/* ---- attachments: their store is checked first ---- */
-
-static void refuse_attachment(struct net_request *q, const struct master_ufs_check *c)
-{
-    const struct msg_attachment_add_response add = {.reason = text_of(c->message), .error = (uint32_t)-c->result};
-    const struct msg_attachment_update_response update = {.reason = add.reason, .error = add.error};
-    bool adds = q->op == MASTER_OP_attachment_add;
-    net_count_response(q, c->result, clock_ns());
-    rpc_respond(q->rpc, 0, q->net->core->released_index,
-                adds ? msg_attachment_add_response_desc() : msg_attachment_update_response_desc(),
-                adds ? (const void *)&add : (const void *)&update);
-    net_request_drop(q);
-}
-
-static void encrypt_and_continue(struct net_request *q)
-{
-    union meta_message *m = &q->base.meta.message;
-    bool adds = q->op == MASTER_OP_attachment_add;
-    int r = master_keys_encrypt(q->net->core, adds ? 0 : m->attachment_update.attachment,
-                                adds ? &m->attachment_add.params : &m->attachment_update.params, &q->encrypted);
-    if (r < 0)
-        net_respond(q, r, clock_ns());
-    else
-        net_schedule(q);
-}
-
-static void checked_run(struct loop_job *job)
-{
-    struct net_request *q = container_of(job, struct net_request, back);
-    const struct master_ufs_check *c = q->check; /* the check's remark goes into the response */
-    /* An update of parameters accepts an empty store: the prefix was right when it was attached. */
-    bool emptied = q->op == MASTER_OP_attachment_update && c->result == -ENOENT;
-    union meta_message *m = &q->base.meta.message;
-    master_ufs_check_amend(q->check, q->op == MASTER_OP_attachment_add ? &m->attachment_add.params
-                                                                       : &m->attachment_update.params);
-    master_params_fix_commit(q->check, &m->attachment_add.params);
-    hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
-    /* An empty store is an error if no parameter changes, because cv doctor must report a directory that is gone. */
-    if (c->result == 0 || (emptied && m->attachment_update.params.count))
-        encrypt_and_continue(q);
-    else if (c->result == -CV_STOPPING || c->result == -ECANCELED)
-        net_respond(q, -CV_STOPPING, clock_ns());
-    else
-        refuse_attachment(q, c);
-}
-
-/* Returns a finished check of a store to the request's loop. Runs on the thread ufs. */
-static void check_done(struct master_ufs_check *c)
-{
-    struct net_request *q = c->arg;
-    loop_post(q->net->loop, &q->back);
-}
-
-/* Builds the check for an update: the attachment's parameters with the changes. There is no check if the attachment
- * does not exist, which the core reports. */
-static int check_of_update(struct net_request *q)
-{
-    const struct msg_attachment_update *m = &q->base.meta.message.attachment_update;
-    struct master_core *core = q->net->core;
-    struct meta_attachment_row row;
-    struct buf texts = {0};
-    struct wire_list params;
-    int r = 0;
-    if (m->freezes && m->freeze.state != FREEZE_LISTING)
-        return 0;
-    master_core_read_lock(core);
-    if (meta_attachment_find(core->meta, m->attachment, &row) && row.uri.n &&
-        !(m->freezes && row.flags & ATTACHMENT_WRITEBACK)) {
-        /* A writable attachment is checked with a write to the store. */
-        const bool writes = meta_access_writes(&row, m->flags);
-        r = writes && row.freeze_state ? -CV_FROZEN : meta_params_merge(&row, &m->params, &texts, &params);
-        r = r < 0 ? r : master_ufs_check_new(row.uri, &params, writes, &q->check);
-        texts.n = 0;
-        if (r == 0 && (r = meta_params_merge(&row, &(struct wire_list){0}, &texts, &params)) == 0)
-            master_params_guard_api(q->check, &params);
-    }
-    master_core_unlock(core);
-    if (texts.p)
-        explicit_bzero(texts.p, texts.capacity);
-    buf_fini(&texts);
-    return r;
-}
-
-/* Checks the limits of a subtree's administrator. That key may not use secrets that others have encrypted, nor
- * directories of the daemons' hosts unless cluster.file_stores names some. */
-static int check_confined(struct net_request *q)
-{
-    const union meta_message *m = &q->base.meta.message;
-    bool adds = q->op == MASTER_OP_attachment_add;
-    rec_for_each (attachment_param, p, adds ? &m->attachment_add.params : &m->attachment_update.params)
-        if (auth_encrypted_issuer(p.value).n)
-            return -CV_KEY_TOO_WEAK;
-    const struct text uri = adds ? m->attachment_add.uri : TEXT("");
-    if (uri.n >= strlen("file:") && strncasecmp(uri.p, "file:", strlen("file:")) == 0 && !ufs_files_are_confined())
-        return -CV_KEY_TOO_WEAK;
-    return 0;
-}
-
-static int preflight(struct net_request *q)
-{
-    const struct msg_attachment_add *m = &q->base.meta.message.attachment_add;
-    int r = early_error(q, clock_ns());
-    if (r < 0)
-        return r;
-    if (q->base.meta.caller.uid != 0)
-        return -EPERM;
-    if (q->base.meta.rights.confined && (r = check_confined(q)) < 0)
-        return r;
-    if (q->op == MASTER_OP_attachment_update)
-        r = check_of_update(q);
-    else if (m->uri.n)
-        r = master_ufs_check_new(m->uri, &m->params, m->flags & ATTACHMENT_WRITEBACK, &q->check);
-    if (r < 0)
-        return r;
-    if (!q->check) { /* the attachment is scratch space, or does not exist */
-        net_schedule(q);
-        return 0;
-    }
-    if (q->base.meta.rights.confined)
-        master_params_guard_tokens(
-            q->check, q->op == MASTER_OP_attachment_add ? &m->params : &q->base.meta.message.attachment_update.params);
-    if (q->check->result < 0) {
-        refuse_attachment(q, q->check);
-        return 0;
-    }
-    q->back.run = checked_run;
-    q->check->done = check_done;
-    q->check->arg = q;
-    q->check->is_new = q->op == MASTER_OP_attachment_add;
-    q->check->takes_host_settings = q->check->is_new && m->takes_host_settings && !q->base.meta.rights.confined;
-    if (!q->check->is_new && q->base.meta.message.attachment_update.freezes) {
-        q->check->freeze = &q->base.meta.message.attachment_update.freeze;
-        q->check->deadline_ns = store_deadline_ns(q);
-    }
-    master_ufs_check(q->net->o->ufs, q->check);
-    return 0;
-}
-
-static int scope_work(void *arg)
-{
-    struct net_request *q = arg;
-    struct master_core *c = q->net->core;
-    for (;;) {
-        master_core_read_lock(c);
-        int r = meta_check_subtree(c->meta, &q->base.meta);
-        master_core_unlock(c);
-        if (r != -CV_NOT_PREPARED || (r = meta_fetch(&c->base, &q->base.meta, false)) < 0)
-            return r;
-    }
-}
-
-static void scope_done(struct io_op *op, int result)
-{
-    struct net_request *q = container_of(op, struct net_request, fetch);
-    int r = result < 0 ? result : preflight(q);
-    if (r == 0)
-        return;
-    q->outcome = r;
-    net_respond_locally(q, clock_ns());
-}
-
-/* Checks the caller's rights before the store is contacted, which happens before the core runs the request. A key for a
- * subtree must not make the master contact the store of another's attachment. */
-static int check_before_preflight(struct net_request *q)
-{
-    io_work(q->net->loop, &q->fetch, scope_work, q, scope_done);
-    return 0;
-}
-
 /* ---- from the network --------------------------------------------------------------------------------------------- */
 
 /* Returns whether only an administrator's key may send the request. A writer may retry and flush its files, but not
@@ -575,7 +382,7 @@ static int begin_request(struct net_request *q)
         q->base.meta.listings = master_import_listings(q->net->o->import);
     switch (q->op) {
     case MASTER_OP_attachment_add:
-    case MASTER_OP_attachment_update: return q->base.meta.rights.subtree ? check_before_preflight(q) : preflight(q);
+    case MASTER_OP_attachment_update: return net_preflight(q);
     case MASTER_OP_capability: {
         int r = master_keys_begin_capability(q->net, &q->base.meta, &q->id_map);
         if (r < 0)

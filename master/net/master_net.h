@@ -4,6 +4,7 @@
  * calls those below it:
  *
  *      master_net.c           receives and routes requests
+ *      master_net_preflight.c checks the store of a new or changed attachment
  *      master_local.c         requests that the daemon serves itself
  *      master_admin.c         requests for the journal
  *      master_lock_waits.c    sessions that wait for file locks
@@ -15,6 +16,8 @@
  */
 #pragma once
 
+#include "base/clock.h"
+#include "base/error.h"
 #include "base/list.h"
 #include "base/slow.h"
 #include "master/attachments/master_ufs.h"
@@ -101,6 +104,10 @@ struct net_request {
         if ((n)->metrics)                                                                                              \
             counter_add(&(n)->metrics->name, (by));                                                                    \
     } while (0)
+
+/* --- master_net_preflight.c */
+/* Takes over a request that adds or updates an attachment, unless it returns an error. */
+int net_preflight(struct net_request *q);
 
 /* --- master_net_response.c */
 /* Allocates a request, from the pool if possible. net_respond() drops it. Returns NULL without memory. */
@@ -211,3 +218,27 @@ bool master_peer_may_administer(const struct master_peer *p, const struct meta_c
 
 /* Returns whether the peer claims to be a worker, and has a daemon's rights. */
 bool master_peer_is_worker(const struct rpc_peer *p);
+
+/* --- for all of these files */
+
+/* Returns the error for a request that is refused without running the core, or 0. */
+static inline int net_early_error(const struct net_request *q, uint64_t now)
+{
+    if (atomic_load_explicit(&q->rpc->cancelled, memory_order_relaxed))
+        return -CV_CANCELLED;
+    if (q->rpc->deadline_ns < now)
+        return -CV_DEADLINE;
+    if (!master_core_leads(q->net->core))
+        return -CV_NOT_LEADER;
+    /* After a missed failover, CV_NOT_LEADER makes the client search for the leader and report its handles
+     * again. */
+    return master_peer_missed_failover(rpc_peer_user(q->rpc->peer), q->net->core->led_since_ns) ? -CV_NOT_LEADER : 0;
+}
+
+/* Returns the deadline for an operation on a store. The store's error says more than a timeout, so it has to arrive in
+ * time. */
+static inline uint64_t net_store_deadline_ns(const struct net_request *q)
+{
+    const uint64_t end_ns = q->rpc->deadline_ns;
+    return end_ns == UINT64_MAX ? 0 : end_ns - min((end_ns - min(end_ns, q->received_ns)) / 8, 3 * NS_PER_S);
+}
