@@ -52,7 +52,7 @@ size_t raft_message_encode(const struct raft_message *m, uint8_t out[RAFT_MESSAG
 #define FIELD(type, name) p = put_##type(p, part->name);
 #define RAFT_MESSAGE(code, NAME, name, ...)                                                                            \
     case code: {                                                                                                       \
-        __typeof__(m->name) const *part = &m->name;                                                                    \
+        typeof(m->name) const *part = &m->name;                                                                        \
         __VA_ARGS__                                                                                                    \
         break;                                                                                                         \
     }
@@ -109,7 +109,7 @@ static bool bad_number(uint64_t v)
 
 static int check_append(const struct raft_message *m)
 {
-    const __typeof__(m->append) *a = &m->append;
+    const typeof(m->append) *a = &m->append;
     if (a->count > RAFT_APPEND_ENTRIES_MAX || (a->count && !m->entries) || bad_number(a->prev_index) ||
         (a->prev_index == 0) != (a->prev_term == 0))
         return -CV_BAD_MESSAGE;
@@ -185,7 +185,7 @@ int raft_message_decode(const uint8_t *p, size_t n, struct raft_entry *entries, 
 #define FIELD(type, name) part->name = (raft_##type)get_number(&in, sizeof(raft_##type));
 #define RAFT_MESSAGE(code, NAME, name, ...)                                                                            \
     case code: {                                                                                                       \
-        __typeof__(m.name) *part = &m.name;                                                                            \
+        typeof(m.name) *part = &m.name;                                                                                \
         __VA_ARGS__                                                                                                    \
         break;                                                                                                         \
     }

@@ -182,7 +182,7 @@ static void notice_loss(struct raft *r, struct raft_peer *p, uint64_t accepted)
 
 void raft_on_heartbeat_reply(struct raft *r, struct raft_peer *p, const struct raft_message *m)
 {
-    const __typeof__(m->heartbeat_reply) *h = &m->heartbeat_reply;
+    const typeof(m->heartbeat_reply) *h = &m->heartbeat_reply;
     if (h->accepted > r->log.last || h->match > h->accepted) {
         raft_alarm_raise(r, RAFT_ALARM_ACK_BEYOND_LOG);
         return;

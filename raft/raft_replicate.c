@@ -181,7 +181,7 @@ void raft_peer_acked(struct raft *r, struct raft_peer *p, uint64_t index)
 
 static void on_rejected(struct raft *r, struct raft_peer *p, const struct raft_message *m)
 {
-    const __typeof__(m->append_reply) *a = &m->append_reply;
+    const typeof(m->append_reply) *a = &m->append_reply;
     /* Ignore an outdated rejection. It refers to an APPEND older than the last one that the peer accepted, or older
      * than the one with which we now search for the point where our logs agree. */
     if (a->index <= p->match || a->index >= p->next || p->state == RAFT_SNAPSHOT ||
@@ -286,7 +286,7 @@ static void reject(struct raft *r, const struct raft_message *m)
 
 void raft_on_append(struct raft *r, const struct raft_message *m)
 {
-    const __typeof__(m->append) *a = &m->append;
+    const typeof(m->append) *a = &m->append;
     struct raft_log *log = &r->log;
     uint64_t end = a->prev_index + a->count; /* the last index that this message covers */
     uint32_t skip = 0;

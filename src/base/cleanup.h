@@ -12,8 +12,8 @@
 /* Moves the pointer out of p and leaves NULL, so cleanup() frees nothing. */
 #define take(p)                                                                                                        \
     ({                                                                                                                 \
-        __typeof__(p) *take_p_ = &(p);                                                                                 \
-        __typeof__(p) take_v_ = *take_p_;                                                                              \
+        typeof(p) *take_p_ = &(p);                                                                                     \
+        typeof(p) take_v_ = *take_p_;                                                                                  \
         *take_p_ = NULL;                                                                                               \
         take_v_;                                                                                                       \
     })

@@ -11,9 +11,9 @@
  */
 #define search_first(i, count, condition)                                                                              \
     ({                                                                                                                 \
-        __typeof__((count) + 0) low_ = 0, high_ = (count);                                                             \
+        typeof((count) + 0) low_ = 0, high_ = (count);                                                                 \
         while (low_ < high_) {                                                                                         \
-            const __typeof__(low_) i = low_ + (high_ - low_) / 2;                                                      \
+            const typeof(low_) i = low_ + (high_ - low_) / 2;                                                          \
             if (condition)                                                                                             \
                 high_ = i;                                                                                             \
             else                                                                                                       \

@@ -138,7 +138,7 @@ CASE(refused_values, 1, "messages with values no sender writes")
     want(&l, lone_message(&l, 2, 2, m), -CV_BAD_MESSAGE, "a type nobody knows");
     m = (struct raft_message){.type = RAFT_MSG_SNAPSHOT, .snapshot = {9, 3, 2}};
     want(&l, lone_message(&l, 2, 2, m), -CV_BAD_MESSAGE, "a snapshot of a later term");
-    m.snapshot = (__typeof__(m.snapshot)){9, 1, 0};
+    m.snapshot = (typeof(m.snapshot)){9, 1, 0};
     want(&l, lone_message(&l, 2, 2, m), -CV_BAD_MESSAGE, "a snapshot from nobody");
     e[0] = e[1] = (struct raft_entry){.term = 1, .type = RAFT_BARRIER};
     want(&l, lone_message(&l, 2, 2, good), 0, "the good one");
@@ -227,7 +227,7 @@ CASE(refused_bytes, 1, "messages that are cut or damaged")
             m.append.count = 1;
         }
         if (type == RAFT_MSG_SNAPSHOT)
-            m.snapshot = (__typeof__(m.snapshot)){7, 1, 3};
+            m.snapshot = (typeof(m.snapshot)){7, 1, 3};
         size_t n = raft_message_encode(&m, bytes);
         if (type == RAFT_MSG_APPEND) {
             raft_entry_header_encode(&e, bytes + n);

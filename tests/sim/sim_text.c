@@ -13,7 +13,7 @@ const char *message_text(const struct raft_message *m)
     n += snprintf(text + n, sizeof(text) - (size_t)n, " " #name "=%llu", (unsigned long long)part->name);
 #define RAFT_MESSAGE(code, NAME, name, ...)                                                                            \
     case RAFT_MSG_##NAME: {                                                                                            \
-        const __typeof__(m->name) *part = &m->name;                                                                    \
+        const typeof(m->name) *part = &m->name;                                                                        \
         __VA_ARGS__                                                                                                    \
         break;                                                                                                         \
     }

@@ -13,7 +13,7 @@
 /* NOLINTBEGIN(bugprone-reserved-identifier,bugprone-macro-parentheses) */
 #define WRAP(name)  __wrap_##name
 #define REAL(name)  __real_##name
-#define WRAPS(name) __typeof__(name) __wrap_##name, __real_##name
+#define WRAPS(name) typeof(name) __wrap_##name, __real_##name
 
 static struct {
     uint64_t now; /* 0: no simulation runs */
