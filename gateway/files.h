@@ -47,4 +47,4 @@ int files_open_replacement(struct curvine *cv, const char *path, uint64_t replac
 int files_pwrite(struct curvine_file *file, const void *p, size_t n, uint64_t offset);
 void files_close_p(struct curvine_file **file);
 /* Makes all earlier changes of names and attributes survive the loss of the leader. */
-int files_sync(struct curvine *cv, uint64_t directory);
+[[nodiscard]] int files_sync(struct curvine *cv, uint64_t directory);

@@ -33,7 +33,7 @@ struct record_set {
 };
 
 /* Update the set from a committed or loaded row of the table `record`. Errors: -ENOMEM. */
-int records_commit(struct meta *m, const struct row *r);
+[[nodiscard]] int records_commit(struct meta *m, const struct row *r);
 void records_fini(struct meta *m);
 
 struct run;

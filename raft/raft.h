@@ -135,7 +135,7 @@ size_t raft_conf_encode(const struct raft_conf *conf, uint8_t out[RAFT_CONF_ENCO
 
 /* The exact inverse of raft_conf_encode(). It consumes all n bytes. Errors: -CV_BAD_FORMAT malformed, or not a valid
  * configuration; -CV_FORMAT_TOO_NEW a later version's. */
-int raft_conf_decode(const uint8_t *p, size_t n, struct raft_conf *ret);
+[[nodiscard]] int raft_conf_decode(const uint8_t *p, size_t n, struct raft_conf *ret);
 
 /* ---- Messages ------------------------------------------------------------------------------------------------------ */
 
@@ -195,7 +195,7 @@ void raft_entry_header_encode(const struct raft_entry *e, uint8_t out[RAFT_ENTRY
  * from p. Never reads beyond p + n; unknown later fields are skipped, missing ones are 0.
  * Errors: -CV_BAD_MESSAGE truncated, over a limit, bytes left over, or values no sender writes (index overflow,
  * decreasing terms, unknown entry type); -CV_UNKNOWN_MESSAGE. */
-int raft_message_decode(const uint8_t *p, size_t n, struct raft_entry *entries, struct raft_message *ret);
+[[nodiscard]] int raft_message_decode(const uint8_t *p, size_t n, struct raft_entry *entries, struct raft_message *ret);
 
 /* ---- Start ---------------------------------------------------------------------------------------------------------- */
 

@@ -102,4 +102,4 @@ void client_changes_lost(struct curvine *cv); /* the next fsync reports the loss
 /* Records whether masters acknowledge early, from the response to a request that was sent at sent_ns. */
 void client_acks_update(struct curvine *cv, bool early, uint64_t generation, uint64_t sent_ns);
 /* Decodes the response to a directory's fsync. */
-int client_sync_decode(struct client_call *call, const void *body, uint32_t n);
+[[nodiscard]] int client_sync_decode(struct client_call *call, const void *body, uint32_t n);

@@ -149,8 +149,8 @@ int peer_put(struct peer *peer, enum peer_channel channel, const struct raft_mes
 void peer_dropped(struct peer *peer, uint32_t messages); /* counts dropped messages for the status and the metrics */
 /* Decode a frame from the node `from`. The entries (RAFT_APPEND_ENTRIES_MAX of them) borrow from the frame. Errors:
  * -CV_BAD_MESSAGE, -CV_BAD_CHECKSUM the connection cannot be trusted; -CV_UNKNOWN_MESSAGE of a newer version. */
-int peer_decode(const struct journal_self *self, uint64_t from, const struct rpc_frame *f, struct raft_entry *entries,
-                struct raft_message *ret);
+[[nodiscard]] int peer_decode(const struct journal_self *self, uint64_t from, const struct rpc_frame *f,
+                              struct raft_entry *entries, struct raft_message *ret);
 /* Handle a frame of a connection that has passed its hello. */
 void peer_on_frame(struct peer *peer, enum peer_channel channel, struct rpc_conn *c, const struct rpc_frame *f);
 uint32_t peers_silent_ms(const struct journal_peers *p); /* connections end after so long without an acknowledgement */

@@ -115,7 +115,7 @@ size_t journal_store_batch_bytes(const struct journal_store *s);
 
 /* Write and sync the batch, and raise durable.mark if it is a second old. An empty batch costs no system call. Errors:
  * fatal. */
-int journal_store_sync(struct journal_store *s, uint64_t now_ns);
+[[nodiscard]] int journal_store_sync(struct journal_store *s, uint64_t now_ns);
 
 /* Bring durable.mark up to date while nothing is written. *ret_due_ns: when to call again; UINT64_MAX: not before the
  * next sync. Errors: fatal. */

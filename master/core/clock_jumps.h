@@ -31,4 +31,4 @@ void clock_jumps_forget(struct clock_jumps *j, uint64_t older_than_ns);
 uint64_t clock_jumps_sum(const struct clock_jumps *j);
 
 uint32_t clock_jumps_encode(const struct clock_jumps *j, uint64_t date_ns, uint8_t out[CLOCK_JUMPS_BYTES]);
-bool clock_jumps_decode(struct text value, struct clock_jumps *ret, uint64_t *ret_date_ns);
+[[nodiscard]] bool clock_jumps_decode(struct text value, struct clock_jumps *ret, uint64_t *ret_date_ns);

@@ -22,7 +22,7 @@ bool sync_db_is_lost(struct sync_db *db);
 /* All changes go between begin and commit, which reports their first error. Errors: -EBUSY if another process writes;
  * -ENOSPC; -CV_BAD_FORMAT if the file is damaged; -EIO. */
 void sync_db_begin(struct sync_db *db, bool leading, uint64_t now_ns);
-int sync_db_commit(struct sync_db *db);
+[[nodiscard]] int sync_db_commit(struct sync_db *db);
 
 /* Call this for each attachment in each transaction. The commit removes the attachments that were not given. */
 void sync_db_attachment(struct sync_db *db, const struct rec_writeback_attachment *m, uint64_t oldest_ns);

@@ -231,9 +231,9 @@ enum extent_flag {
 // clang-format on
 
 uint32_t meta_u64_encode(uint64_t fixed, uint8_t *out); /* Encodes an orphan row: a version and a u64. Max: 16 bytes. */
-int meta_u64_decode(struct text value, uint64_t *ret);
+[[nodiscard]] int meta_u64_decode(struct text value, uint64_t *ret);
 uint32_t meta_limit_encode(uint64_t limit, uint8_t *out); /* Encodes a grant row. Max: 16 bytes. */
-int meta_limit_decode(struct text value, uint64_t *ret);
+[[nodiscard]] int meta_limit_decode(struct text value, uint64_t *ret);
 
 #define ATTACHMENT_ROW_ACK 8 /* the lowest bit of enum attachment_ack in the row's flags */
 static inline uint8_t meta_attachment_ack(const struct meta_attachment_row *m)

@@ -24,8 +24,8 @@ struct file_content {
 
 /* Replaces the file's content atomically and durably. After a crash at any moment it has the old content or the new
  * one. As with openat(2), a relative path begins at dir_fd. */
-int file_replace(int dir_fd, const char *path, const struct file_content *content);
-int file_replace_in(const char *dir, const char *name, const struct file_content *content);
+[[nodiscard]] int file_replace(int dir_fd, const char *path, const struct file_content *content);
+[[nodiscard]] int file_replace_in(const char *dir, const char *name, const struct file_content *content);
 
 /* Calls fsync() on a directory, so that its entries survive a power cut. */
-int file_sync_dir(const char *dir);
+[[nodiscard]] int file_sync_dir(const char *dir);

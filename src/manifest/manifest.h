@@ -75,7 +75,7 @@ int manifest_encode(const struct manifest *m, struct buf *out);
 
 /* Decodes a manifest of exactly n bytes. Free *ret with manifest_fini(). Errors: -CV_BAD_FORMAT; -CV_BAD_CHECKSUM;
  * -CV_FORMAT_TOO_NEW; -ENOMEM. */
-int manifest_decode(const void *p, size_t n, struct manifest *ret);
+[[nodiscard]] int manifest_decode(const void *p, size_t n, struct manifest *ret);
 
 /* ---- files: these functions may block ---- */
 
@@ -102,10 +102,10 @@ int manifest_copy(const char *from, const char *to, const struct manifest *m, in
                   void *arg, const char **ret_bad);
 
 /* Syncs the files and the directory, so that they survive a power cut. */
-int manifest_sync(const char *dir, const struct manifest *m);
+[[nodiscard]] int manifest_sync(const char *dir, const struct manifest *m);
 
 /* Removes a directory with its files. It must have no subdirectories. A missing directory is not an error. */
 int manifest_remove_dir(const char *dir);
 
 /* Calls fsync() on a directory. */
-int manifest_sync_dir(const char *dir);
+[[nodiscard]] int manifest_sync_dir(const char *dir);

@@ -52,4 +52,4 @@ void frame_encode(const struct frame_header *h, uint8_t out[FRAME_HEADER_SIZE]);
 
 /* Checks and decodes a header. Errors: -CV_BAD_MESSAGE not a frame, unknown version or flags; -CV_BAD_CHECKSUM;
  * -CV_FRAME_TOO_BIG. After any error the stream cannot be trusted: close the connection. */
-int frame_decode(const uint8_t in[FRAME_HEADER_SIZE], struct frame_header *ret);
+[[nodiscard]] int frame_decode(const uint8_t in[FRAME_HEADER_SIZE], struct frame_header *ret);

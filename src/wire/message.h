@@ -60,7 +60,7 @@ uint8_t *wire_put(const struct wire_desc *d, const void *record, uint8_t *p);
 int wire_encode(const struct wire_desc *d, const void *record, struct buf *b);
 
 /* Decodes a record that fills n bytes. Errors: -CV_BAD_MESSAGE. On error *record is zeroed. */
-int wire_decode(const struct wire_desc *d, const void *p, size_t n, void *record);
+[[nodiscard]] int wire_decode(const struct wire_desc *d, const void *p, size_t n, void *record);
 
 /* Appends a record with its length, as an element of a list. Errors: as wire_encode. */
 int wire_list_append(const struct wire_desc *d, const void *record, struct buf *b);

@@ -128,10 +128,10 @@ bool block_store_flow(struct block_store *s);
 void block_store_flow_end(struct block_store *s);
 
 /* Bring everything acknowledged so far to the disk. BLOCKING. */
-int block_store_sync(struct block_store *s);
+[[nodiscard]] int block_store_sync(struct block_store *s);
 
 /* Sync only the index to the disk. BLOCKING. */
-int block_store_sync_index(struct block_store *s);
+[[nodiscard]] int block_store_sync_index(struct block_store *s);
 
 /* Free at least bytes by dropping clean, unpinned data, coldest first; *ret_freed may be more. BLOCKING.
  * Errors: -CV_NO_SPACE less than that could be freed (what could be was). */
@@ -587,7 +587,7 @@ int block_space_find(struct block_store *s, const struct block_key *key, uint32_
 
 /* Everything written to this inode so far survives a power cut when this returns 0. Errors: -CV_BUSY it was truncated
  * repeatedly during the sync: retry. BLOCKING. */
-int block_write_sync(struct block_store *s, uint64_t inode);
+[[nodiscard]] int block_write_sync(struct block_store *s, uint64_t inode);
 
 /* Does the store have bytes [from, length) of the block, in key's version or a later one? BLOCKING. Errors: -ENODATA no. */
 int block_write_confirm(struct block_store *s, const struct block_key *key, uint32_t from, uint32_t length);

@@ -174,7 +174,7 @@ void worker_volumes_gather(struct worker_volumes *v, const struct rec_block *fir
 
 /* ---- an inode, or a block wherever it is: as the functions of block_store.h with these names; all BLOCKING ---- */
 
-int worker_volumes_write_sync(struct worker_volumes *v, uint64_t inode);
+[[nodiscard]] int worker_volumes_write_sync(struct worker_volumes *v, uint64_t inode);
 /* Sync the inode in all volumes, and check that none of its writes were lost. boot: the boot id of the first write, or
  * 0. Errors: -CV_WRITES_LOST the boot id has changed. */
 int worker_volumes_confirm(struct worker_volumes *v, uint64_t inode, uint64_t boot);
@@ -195,7 +195,7 @@ uint32_t worker_volumes_length_at_failure(struct worker_volumes *v, const struct
 /* ---- everything ---- */
 
 int worker_volumes_list(struct worker_volumes *v, struct block_cursor *cursor, struct block_info *out, int max);
-int worker_volumes_sync_index(struct worker_volumes *v);
+[[nodiscard]] int worker_volumes_sync_index(struct worker_volumes *v);
 int worker_volumes_export_release(struct worker_volumes *v, uint64_t file_id);
 int worker_volumes_export_left(struct worker_volumes *v, uint64_t after, uint64_t *out, int max);
 

@@ -72,7 +72,7 @@ int block_index_write(struct block_index *x, struct block_batch *b, bool sync);
 int block_index_defer(struct block_index *x, struct block_batch *b);
 
 /* Sync all batches that were written so far. */
-int block_index_sync(struct block_index *x);
+[[nodiscard]] int block_index_sync(struct block_index *x);
 
 /* Returns the sequence number of the last change. */
 uint64_t block_index_sequence(struct block_index *x);

@@ -66,16 +66,16 @@ int block_io_load(int fd, size_t n, uint64_t offset); /* reads into the page cac
 int block_io_write(int fd, const void *p, size_t n, uint64_t offset);
 struct iovec;
 int block_io_writev(int fd, const struct iovec *v, unsigned count, uint64_t offset);
-int block_io_sync(int fd);                                       /* fdatasync */
-int block_io_flow(int fd, uint64_t offset, uint64_t n);          /* start writeback; it promises no durability */
-int block_io_flow_wait(int fd, uint64_t offset, uint64_t n);     /* start writeback, and wait for it */
-int block_io_sync_dir(int dir_fd, const char *name);             /* fsync of a folder */
-int block_io_punch(int fd, uint64_t offset, uint64_t n);         /* make a hole; the file keeps its size */
-int block_io_allocate(int fd, uint64_t offset, uint64_t n);      /* allocate disk space; the file may grow */
-int block_io_zero(int fd, uint64_t offset, uint64_t n);          /* allocate disk space, and zero the range */
-int block_io_truncate(int fd, uint64_t size);                    /* ftruncate */
-int block_io_unlink(int dir_fd, const char *name);               /* a missing name is no error */
-int block_io_link(int dir_fd, const char *from, const char *to); /* an existing name is no error */
+[[nodiscard]] int block_io_sync(int fd);                           /* fdatasync */
+int block_io_flow(int fd, uint64_t offset, uint64_t n);            /* start writeback; it promises no durability */
+int block_io_flow_wait(int fd, uint64_t offset, uint64_t n);       /* start writeback, and wait for it */
+[[nodiscard]] int block_io_sync_dir(int dir_fd, const char *name); /* fsync of a folder */
+int block_io_punch(int fd, uint64_t offset, uint64_t n);           /* make a hole; the file keeps its size */
+int block_io_allocate(int fd, uint64_t offset, uint64_t n);        /* allocate disk space; the file may grow */
+int block_io_zero(int fd, uint64_t offset, uint64_t n);            /* allocate disk space, and zero the range */
+int block_io_truncate(int fd, uint64_t size);                      /* ftruncate */
+int block_io_unlink(int dir_fd, const char *name);                 /* a missing name is no error */
+int block_io_link(int dir_fd, const char *from, const char *to);   /* an existing name is no error */
 
 /* The size of the largest file that the file system of fd allows. It moves the descriptor's offset. */
 uint64_t block_io_file_bytes_max(int fd);
@@ -86,7 +86,7 @@ uint64_t block_io_file_bytes_max(int fd);
 int block_io_erase(int fd, uint64_t offset, uint64_t end, bool may_write);
 
 /* syncfs, and whether syncfs reports every failure here. It does on a local file system, since Linux 5.17. */
-int block_io_sync_all(int dir_fd);
+[[nodiscard]] int block_io_sync_all(int dir_fd);
 bool block_io_sync_all_works(int dir_fd);
 
 /* Find the first data at or after offset, and the first hole after that data. Both are `end` if there is no data before
@@ -100,7 +100,7 @@ int block_io_last_byte(int fd, uint64_t offset, uint64_t end, uint64_t *ret);
 int block_io_allocated(int fd, uint64_t offset, uint64_t n, uint64_t *ret);
 
 /* Replace a small file with n bytes: write a temporary file, sync it, and rename it. */
-int block_io_replace(int dir_fd, const char *name, const void *p, size_t n);
+[[nodiscard]] int block_io_replace(int dir_fd, const char *name, const void *p, size_t n);
 
 /* Remove a folder with its contents. A missing folder is no error. */
 int block_io_remove_tree(int dir_fd, const char *name);

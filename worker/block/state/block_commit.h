@@ -19,11 +19,11 @@ int block_store_fail_sync(struct block_store *s, int r, const char *what);
 int block_store_index_error(struct block_store *s, int r);
 
 /* block_index_write(), where an error takes the directory out of service. */
-int block_store_commit(struct block_store *s, struct block_batch *b, bool sync);
+[[nodiscard]] int block_store_commit(struct block_store *s, struct block_batch *b, bool sync);
 
 /* block_store_commit() for a batch that no read depends on, and that the next start would write again. If the index is
  * full during the start, the batch is deferred. */
-int block_store_commit_cleanup(struct block_store *s, struct block_batch *b, bool sync);
+[[nodiscard]] int block_store_commit_cleanup(struct block_store *s, struct block_batch *b, bool sync);
 
 /* Record the index's synced sequence number in the file index.mark: at most once a second, unless at_once. */
 int block_store_mark(struct block_store *s, bool at_once);

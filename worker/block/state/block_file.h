@@ -127,10 +127,10 @@ void block_file_named(struct block_store *s, struct block_file *f);
  * Lock not held, BLOCKING. A failed fdatasync takes the directory out of service. Linux reports a failed writeback
  * once, to descriptors that were open when it failed. So each file has one descriptor, which stays open until all is
  * synced, and one thread syncs at a time. */
-int block_file_sync(struct block_store *s, struct block_file *f);
+[[nodiscard]] int block_file_sync(struct block_store *s, struct block_file *f);
 
 /* block_file_sync(), without the fdatasync if this process has synced the file since its last change. */
-int block_file_sync_changes(struct block_store *s, struct block_file *f);
+[[nodiscard]] int block_file_sync_changes(struct block_store *s, struct block_file *f);
 
 /* If many new files wait for a sync, sync them together (block_group.c). Lock not held, BLOCKING. */
 void block_group_sync(struct block_store *s);

@@ -54,7 +54,7 @@ struct block_copy *block_copy_free(struct block_copy *c);
 DEFINE_CLEANUP(struct block_copy *, block_copy_free)
 
 /* All finished copies survive a power cut when this returns 0. */
-int block_copy_sync(struct block_store *s);
+[[nodiscard]] int block_copy_sync(struct block_store *s);
 
 /* A small file that another worker is about to copy. */
 struct block_renewal {

@@ -5,7 +5,7 @@
 #include "worker/block/state/block_core.h"
 
 /* Like block_store_sync(), but skips the large sequential writes that are left to paced writeback (block_flow.h). */
-int block_store_sync_most(struct block_store *s);
+[[nodiscard]] int block_store_sync_most(struct block_store *s);
 
 /* Sync the whole file system once, because an earlier process may have left bundles unsynced, and no row says which. A
  * worker's only volume skips this, since it never leaves service. */
