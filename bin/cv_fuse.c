@@ -9,6 +9,12 @@
  *      main         signals, mounting and unmounting
  *      fuse0..      each reads requests of the kernel and serves those that need no wait
  *      curvine      the client library's loop: everything that calls the cluster; responses leave from there too
+ *      cv-data      the library's loops that move file data
+ *      forget-names, forget-pages   make the kernel drop what others have changed
+ *      held         tells the leader which directories the kernel holds
+ *      probe        has the kernel refresh the sizes of files
+ *      unpin        ends the pins of retried calls
+ *      atimes       sends access times to the leader
  *      interrupts   ends requests whose caller was killed
  *      link         receives the supervisor's messages
  *      check-in     gets the cluster's settings from the leader

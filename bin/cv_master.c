@@ -5,7 +5,7 @@
  *
  *      cv-master    main: signals, watchdog, starting and stopping
  *      net0..       network loops: requests in, responses out, reads, preparing mutations
- *      apply thread       changes the namespace: executes, proposes, commits, applies
+ *      scribe       the apply thread, which changes the namespace: executes, proposes, commits, applies
  *      writer       brings committed rows to the metadata database
  *      ufs          queries under file systems: preflights, listings
  *      top          keeps the live view of the cluster for cv top
@@ -14,6 +14,11 @@
  *      supervisor   restarts the master on a state that came from another one, or when its disk has space again
  *      health       notifies the journal every 100 ms that this process runs
  *      audit        writes the audit log
+ *      opener       opens the metadata database's files after the start
+ *      probe        measures the latency of the database's disk
+ *      history      keeps the history for cv log
+ *      repair       finds blocks that lack replicas, and gives them to workers
+ *      sync         monitors write-back, and keeps sync.db
  *      check-in     gets the cluster's settings from the leader
  *      file threads of the loops (rows from disk), RocksDB's (flush, compaction), one of the HTTP port
  */

@@ -9,6 +9,15 @@
  *      store0..     move the bytes of fetches and uploads: libcurl, TLS, other workers
  *      disk, disks  the queues of the volumes: what may block in a block store
  *      maintenance  housekeeping of the block store, each second
+ *      flow         sends large writes to the disk at a steady pace
+ *      probe        finds out whether a volume's disk has failed
+ *      repair       copies blocks that lack replicas
+ *      audit        reports interrupted, damaged and missing replicas
+ *      scrub        verifies all chunks against their checksums
+ *      volumes      closes and retries failed volumes, moves blocks between volumes, enforces shares and TTLs
+ *      expiry       deletes scratch files that are older than their TTL
+ *      eviction     deletes the least recently used files of scratch attachments that evict
+ *      forgetting   finds the imported names that the leader can forget
  *      check-in     gets the cluster's settings from the leader
  *      while there are jobs: their drivers and copies (worker/job)
  *      file threads of the loops, RocksDB's (flush, compaction), one of the HTTP port
