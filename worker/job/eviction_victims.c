@@ -12,7 +12,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/tree/client_listing.h"
+#include "client/tree/tree_walk.h"
 #include "wire/objects.h"
 
 #define BATCH      128
@@ -96,7 +96,6 @@ struct walk {
     struct curvine *cv;
     const struct cluster_map *map;
     const struct thread *thread;
-    struct buf directories; /* inodes of the directories that are still to be listed */
 };
 
 static int check_block(const struct block_place *b, void *arg)
@@ -108,37 +107,28 @@ static int check_block(const struct block_place *b, void *arg)
     return b->written && b->block.valid_length ? -ENODATA : 0;
 }
 
-static int visit_entry(struct walk *w, const struct client_listing *l)
+static int visit_entry(const struct tree_entry *e, void *arg)
 {
-    if (S_ISDIR(l->attr->mode)) /* skip the gateway's multipart uploads, which expire by gateway.upload_expiry_ms */
-        return strcmp(l->name, STAGING_NAME) == 0 ? 0 : buf_append(&w->directories, &l->attr->inode, sizeof(uint64_t));
-    if (!S_ISREG(l->attr->mode) || l->attr->size < w->victims->min_bytes)
+    struct walk *w = arg;
+    const struct text name = {e->name.p, (uint32_t)e->name.n};
+    if (w->thread->stopping)
+        return -ECANCELED;
+    if (S_ISDIR(e->attr.mode)) /* skip the gateway's multipart uploads, which expire by gateway.upload_expiry_ms */
+        return text_equal(name, TEXT(STAGING_NAME)) ? TREE_SKIP : 0;
+    if (!S_ISREG(e->attr.mode) || e->attr.size < w->victims->min_bytes)
         return 0;
-    const int r = w->map ? cluster_each_block(w->cv, w->map, l->attr->inode, check_block, w) : -ENODATA;
-    return r == -ENODATA ? add(w->victims, l->inode, text_of(l->name), l->attr) : r == -ESTALE || r == -ENOENT ? 0 : r;
-}
-
-static int visit_all(struct walk *w, uint64_t directory)
-{
-    struct client_listing l cleanup(client_listing_fini) = {.cv = w->cv, .caller = &root_caller, .inode = directory};
-    int r = 0;
-    while (r == 0 && (r = client_listing_next(&l)) > 0)
-        r = w->thread->stopping ? -ECANCELED : visit_entry(w, &l);
-    return r == -ESTALE || r == -ENOENT ? 0 : r;
+    const int r = w->map ? cluster_each_block(w->cv, w->map, e->attr.inode, check_block, w) : -ENODATA;
+    return r == -ENODATA ? add(w->victims, e->parent, name, &e->attr) : tree_is_gone(r) ? 0 : r;
 }
 
 int victims_find(struct victims *v, struct curvine *cv, uint64_t root, const struct cluster_map *map,
                  const struct thread *thread)
 {
     struct walk w = {v, cv, map, thread};
+    const struct curvine_attr top = {.inode = root, .mode = S_IFDIR};
+    const struct tree_walk how = {cv, &root_caller, TREE_BEFORE, UINT32_MAX, visit_entry, &w, &top};
     victims_fini(v);
-    int r = visit_all(&w, root);
-    for (uint64_t next; r == 0 && w.directories.n;) {
-        w.directories.n -= sizeof(next);
-        memcpy(&next, w.directories.p + w.directories.n, sizeof(next));
-        r = visit_all(&w, next);
-    }
-    buf_fini(&w.directories);
+    const int r = tree_walk_run(&how, "/", NULL, 0);
     r < 0 ? victims_fini(v) : keep_oldest(v);
     return r;
 }
