@@ -320,6 +320,7 @@ layers: ## compare the includes with tests/lint/layers.txt, and refuse output th
 	@tests/lint/check-text
 	@tests/lint/check-flags
 	@tests/lint/check-words
+	@tests/lint/check-versions
 	@sed -n 's/^NAME(NO_MODE_FS, "\*\(.*\)\*",.*/contains("\1")/p' src/attachment/special_names.def | \
 	    grep -qFf - sdk/java/src/main/java/io/curvine/Urls.java || { echo "Urls.java differs from special_names.def"; false; }
 	@! grep -rnE --include='*.[ch]' --exclude=thread.c --exclude=old_glibc.h 'pthread_create\(|_(timed|clock)(wait|lock)\(' $(product_dirs) || \
@@ -373,7 +374,7 @@ scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
 lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
 	@flake8 $(call scripts,python3) tests/system/*.py tests/system/posix/*.py tests/external/gateway/*.py tests/external/engines/*.py tests/external/suites/*.py tests/bench/runner tests/s3/*.py tests/external/sdk/*.py tests/clouds/mocks tests/stress/campaign tests/stress/growth tests/support/tools/model
-	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/support/run-bats tests/lint/check-assertions \
+	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/support/run-bats tests/lint/check-assertions tests/lint/check-versions \
 	    tests/support/affected tests/support/mutants/mutate tests/lint/check-text tests/lint/check-flags tests/lint/check-words packaging/site/gather tests/s3/*.py tests/s3/fault-proxy tests/s3/mock-s3 \
 	    tests/bench/runner $(filter tests/bench/%,$(call scripts,python3)) \
 	    tests/lint/check-links tests/lint/check-commands tests/external/gateway/gateway_client.py tests/external/gateway/cases tests/external/gateway/attached tests/external/gateway/differential tests/external/gateway/other-writer
