@@ -24,6 +24,7 @@ project() {
     project
     echo >>src/low/x.c
     run -0 tests/support/affected --list
+    [ "${lines[0]}" = "# nearest: make unit T=low" ]
     has "make unit 'T=high low'"
     [ ! -e ../bats-quick ]
     run -1 tests/support/affected
@@ -34,7 +35,7 @@ project() {
 @test "a helper selects who loads it, a new test itself, and an unknown file everything" {
     project
     [ "$(tests/support/affected --list tests/system/inner.bash)" = "make bats-quick T=a/one" ]
-    [ "$(tests/support/affected --list src/apart)" = "make check-merge" ]
+    [ "$(tests/support/affected --list src/apart | grep -v nearest)" = "make check-merge" ]
     mv tests/system/a/{two,new}.bats
     [ "$(tests/support/affected --list)" = "make bats T=a/new" ]
     run -2 tests/support/affected src/none
