@@ -15,6 +15,7 @@
  *   connections is set.
  * - The parts of all uploads share up to 32 connections. If that parameter or a SlowDown has set a limit, they use at
  *   most half of it. But each upload may always send four parts at once.
+ * - An upload may wait for bytes that come from this store. So if all connections wait like that, a GET gets one more.
  * - A GET, HEAD or LIST is late after three times the usual time, but not before 100 ms, or 3 s if the store is less
  *   than 10 ms away.
  * - A request goes to a new connection after twice that time, and at least 3 s. That happens once in 3 s at most.
@@ -61,6 +62,7 @@ struct ufs_http {
         suspect_ns; /* tried_ns: the last test of the pool. Connections older than suspect_ns may be dead. */
     struct ufs_line line;
     unsigned transfers, urgent; /* transfers in flight; urgent requests among them */
+    unsigned starved;           /* transfers that wait for the next bytes of their bodies */
     unsigned rotations;
     char *ca_file; /* the trusted certificates; NULL: the system's */
     bool insecure, is_cluster;
@@ -185,6 +187,7 @@ static void end_request(struct ufs_http_request *q)
         ufs_line_received(&h->line, q->received, clock_ns() - t->responded_ns);
     drop_transfer(h, t);
     h->urgent -= q->was_urgent;
+    h->starved -= q->reading;
     if (q->reading)
         ufs_body_cancel(q->body);
     send_waiting(h); /* start queued requests first, so that one that done() starts cannot overtake them */
@@ -214,6 +217,7 @@ static void body_loaded(void *arg, int result)
 {
     struct ufs_http_request *q = arg;
     q->reading = false;
+    q->http->starved -= q->transfer != NULL;
     if (q->ending)
         return finish_if_quiet(q);
     if (result == 0)
@@ -228,8 +232,12 @@ static void feed_transfer(struct ufs_http_request *q, uint64_t at)
     const struct transfer_window w = window_at(q, at);
     if (w.n)
         return ufs_transfer_feed(q->transfer, w);
+    struct ufs_http *h = q->http;
+    assert(!q->reading);
     q->reading = true;
+    h->starved++;
     ufs_body_load(q->body, at - q->before.n, body_loaded, q);
+    send_waiting(h);
 }
 
 /* ---- receiving ---- */
@@ -554,6 +562,19 @@ static bool has_waited_too_long(const struct ufs_http_request *q)
     return q->has_waited && q->deadline_ns && !q->response_ms && clock_ns() + ROUNDING_NS >= q->deadline_ns;
 }
 
+/* Returns a waiting GET, if all transfers wait for their bodies. Those bytes may have to come from that GET. */
+static struct ufs_http_request *needed_read(struct ufs_http *h)
+{
+    if (!h->starved || h->starved < h->transfers)
+        return NULL;
+    list_for_each (e, &h->waiting) {
+        struct ufs_http_request *q = list_entry(e, struct ufs_http_request, link);
+        if (strcmp(q->method, "GET") == 0 && !has_waited_too_long(q))
+            return q;
+    }
+    return NULL;
+}
+
 static void send_waiting(struct ufs_http *h)
 {
     while (h->transfers < h->line.limit && has_descriptor(h) && !list_empty(&h->waiting)) {
@@ -563,10 +584,13 @@ static void send_waiting(struct ufs_http *h)
         else
             begin_request(q);
     }
+    struct ufs_http_request *read = needed_read(h);
+    if (read)
+        begin_request(read);
 }
 
 /* Returns whether an urgent request may exceed the adaptive limit of connections, so that readers need not wait for a
- * load's long requests. A limit that the user has set, or that a SlowDown has lowered, is never exceeded. */
+ * load's long requests. A limit that the user has set, or that a SlowDown has lowered, holds for them too. */
 static bool may_exceed_limit(const struct ufs_http *h, const struct ufs_http_request *q)
 {
     return priority_of(q) == UFS_URGENT && h->urgent < h->line.limit / 4 && h->line.limit >= h->line.first &&
@@ -704,7 +728,7 @@ static void free_now(struct loop_job *job)
 
 void ufs_http_close(struct ufs_http *h, void (*closed)(void *arg), void *arg)
 {
-    assert(!h->transfers && !h->urgent && list_empty(&h->waiting) && list_empty(&h->held));
+    assert(!h->transfers && !h->urgent && !h->starved && list_empty(&h->waiting) && list_empty(&h->held));
     loop_timer_stop(h->loop, &h->retry_timer);
     ufs_connections_close(&h->connections);
     h->closed = closed;
