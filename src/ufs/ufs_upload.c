@@ -16,7 +16,8 @@
  * of the base is for stores that copy parts without checking their source. If the store refuses parts for the key, the
  * uploader drops those that other programs have left there. If that does not help, it sends the object in one request.
  *
- * Files above part_size (16 MiB) are uploaded in parts of that size. Files above 156 GiB get larger parts.
+ * Files above part_size (16 MiB) are uploaded in parts of that size. Files above 156 GiB get larger parts. If the upload of
+ * such a file began while it grew, only its last tenth of the parts is larger, so that no part travels twice.
  */
 #include "ufs/ufs_upload.h"
 
@@ -43,6 +44,7 @@
 /* The largest size that the one-byte part of the CRC test can have in the store. A store that does not know trailers
  * keeps them as content. */
 #define TEST_BYTES_MAX 64u
+#define TAIL_PART_MAX  (4000ull << 20) /* Azure's limit, which is the lowest */
 #define ABORT_MS       5000
 #define RESTARTS_MAX   2
 
@@ -82,6 +84,56 @@ uint64_t ufs_upload_part_bytes(const struct ufs *u, uint64_t size)
 {
     uint64_t least = (size + UFS_PARTS_MAX - 1) / UFS_PARTS_MAX;
     return max(u->part_bytes, (least + PART_UNIT - 1) / PART_UNIT * PART_UNIT);
+}
+
+/* R2 refuses parts of different sizes ("Multipart upload"). Users also reach it as s3://, so its endpoint tells. */
+static bool needs_equal_parts(const struct ufs *u)
+{
+    return u->ops == &ufs_s3_ops && strstr(ufs_param(u, "endpoint"), ".r2.cloudflarestorage.com");
+}
+
+void ufs_upload_keep_early_parts(const struct ufs *u, struct ufs_upload *up)
+{
+    if (up->part_bytes || needs_equal_parts(u) || up->size <= UFS_PARTS_MAX * u->part_bytes)
+        return;
+    const uint64_t tail_bytes = up->size - UFS_EARLY_PARTS_MAX * u->part_bytes;
+    const uint64_t step = (UFS_PARTS_MAX - UFS_EARLY_PARTS_MAX) * u->part_bytes;
+    const uint64_t tail_part_bytes = (tail_bytes + step - 1) / step * u->part_bytes;
+    if (tail_part_bytes > TAIL_PART_MAX)
+        return;
+    up->part_bytes = u->part_bytes;
+    up->head_parts = UFS_EARLY_PARTS_MAX;
+    up->tail_part_bytes = tail_part_bytes;
+}
+
+/* Amazon takes 10,000 parts of 5 GiB ("Amazon S3 multipart upload limits"). */
+uint64_t ufs_object_bytes_max(const struct ufs *u)
+{
+    const char *endpoint = u->ops == &ufs_s3_ops ? ufs_param(u, "endpoint") : NULL;
+    const bool is_amazon = endpoint && (!*endpoint || strstr(endpoint, ".amazonaws."));
+    return is_amazon ? UFS_PARTS_MAX * (5ull << 30) : OBJECT_BYTES_MAX;
+}
+
+/* Returns where the part with this number begins. Numbers begin at 1. */
+static uint64_t part_offset(const struct ufs_upload_run *run, uint32_t number)
+{
+    const uint32_t head = run->up->head_parts ? min(number - 1, run->up->head_parts) : number - 1;
+    return head * run->part_bytes + (number - 1 - head) * run->up->tail_part_bytes;
+}
+
+static uint32_t part_count(const struct ufs_upload_run *run, uint64_t size)
+{
+    const struct ufs_upload *up = run->up;
+    const uint64_t head_bytes = up->head_parts * run->part_bytes;
+    if (!up->head_parts || size <= head_bytes)
+        return (uint32_t)((size + run->part_bytes - 1) / run->part_bytes);
+    return up->head_parts + (uint32_t)((size - head_bytes + up->tail_part_bytes - 1) / up->tail_part_bytes);
+}
+
+static struct ufs_part planned_part(const struct ufs_upload_run *run, uint32_t number, uint64_t size)
+{
+    return (struct ufs_part){.number = number,
+                             .size = min(part_offset(run, number + 1), size) - part_offset(run, number)};
 }
 
 static struct ufs_upload_run *run_of(struct ufs_op *op)
@@ -133,7 +185,7 @@ static void slot_send(struct slot *l, enum ufs_write_kind kind, void (*done)(str
         .previous = up->previous,
         .source = up->source ? up->source : &run->base.source,
         .size = l->part ? l->part->size : up->size,
-        .offset = l->part ? (l->part->number - 1) * run->part_bytes : 0,
+        .offset = l->part ? part_offset(run, l->part->number) : 0,
         .number = l->part ? l->part->number : 0,
         .check = kind == UFS_WRITE_PART || kind == UFS_WRITE_COMPLETE ? check_of(run) : UFS_PART_MD5,
         .ret_hash = kind == UFS_WRITE_PART && up->sent ? &l->hash : NULL,
@@ -308,7 +360,7 @@ static bool sends_instead(struct slot *l)
 static bool is_in_share(const struct ufs_upload_run *run, const struct ufs_part *part)
 {
     const struct ufs_upload *up = run->up;
-    const uint64_t offset = (part->number - 1) * run->part_bytes;
+    const uint64_t offset = part_offset(run, part->number);
     return !up->share_bytes || (offset >= up->share_offset && offset - up->share_offset < up->share_bytes);
 }
 
@@ -383,7 +435,7 @@ static void slot_compare(struct slot *l)
     l->hash = up->sent ? ufs_sent_find(up->sent, up->upload_id, l->part) : 0;
     l->compared = (struct ufs_body){.loop = l->run->op.ufs->loop,
                                     .source = up->compare,
-                                    .offset = (l->part->number - 1) * l->run->part_bytes,
+                                    .offset = part_offset(l->run, l->part->number),
                                     .size = l->part->size,
                                     .wants_md5 = !l->hash,
                                     .wants_hash = l->hash,
@@ -421,7 +473,7 @@ static void send_parts(struct ufs_upload_run *run)
             slot_compare(l);
             continue;
         }
-        l->copies = store_can_copy(run, (l->part->number - 1) * run->part_bytes, l->part->size);
+        l->copies = store_can_copy(run, part_offset(run, l->part->number), l->part->size);
         slot_send(l, l->copies ? UFS_WRITE_PART_COPY : UFS_WRITE_PART, on_part);
     }
     if (run->busy)
@@ -476,8 +528,7 @@ static void plan_parts(struct ufs_upload_run *run)
     up->resumed_bytes = up->parts_done = 0;
     run->doubted.n = 0;
     for (uint32_t i = 0; i < up->parts; i++)
-        run->parts[i] =
-            (struct ufs_part){.number = i + 1, .size = min(run->part_bytes, up->size - i * run->part_bytes)};
+        run->parts[i] = planned_part(run, i + 1, up->size);
 }
 
 static void on_crc_tested(struct ufs_op *op)
@@ -496,7 +547,7 @@ static uint32_t number_for_test(const struct ufs_upload_run *run)
         return 0;
     for (const struct ufs_part *part = run->parts; part < run->parts + run->up->parts; part++)
         if (is_in_share(run, part) && !*part->etag && part->size > TEST_BYTES_MAX &&
-            !store_can_copy(run, (part->number - 1) * run->part_bytes, part->size))
+            !store_can_copy(run, part_offset(run, part->number), part->size))
             return part->number;
     return 0;
 }
@@ -633,7 +684,7 @@ static void send_bytes(struct ufs_upload_run *run)
     }
     if (up->atomic && up->expect && !ufs_guards_parts(ufs_newest(run->op.ufs), up->expect))
         return slot_send(run->slots, UFS_WRITE_PROBE, on_probed);
-    up->parts = max((uint32_t)((up->size + run->part_bytes - 1) / run->part_bytes), 1u);
+    up->parts = max(part_count(run, up->size), 1u);
     run->parts = calloc(up->parts, sizeof(*run->parts));
     if (!run->parts) {
         ufs_finish(&run->op, -ENOMEM);
@@ -692,7 +743,11 @@ static void start(struct loop_job *job)
     struct ufs_upload_run *run = container_of(job, struct ufs_upload_run, start);
     const struct ufs_upload *up = run->up;
     uint64_t copy_max = run->op.ufs->abilities & UFS_CAN_COPY_PARTS ? WHOLE_COPY_MAX : COPY_MAX;
-    if (handle_step_failure(run, up->size > UFS_OBJECT_MAX ? -EFBIG : 0, "an object holds 5 TiB at most"))
+    const uint64_t most = ufs_object_bytes_max(run->op.ufs);
+    char limit[80];
+    snprintf(limit, sizeof(limit), "this store is known to take objects of %.3g TiB at most",
+             (double)most / (1ull << 40));
+    if (handle_step_failure(run, up->size > most ? -EFBIG : 0, limit))
         return;
     send_or_copy(run, !up->in_parts && !*up->upload_id && !up->share_bytes &&
                           (up->size <= (up->part_bytes ?: copy_max) || sets_only_metadata(run)));
@@ -744,16 +799,14 @@ void ufs_upload_grow(struct ufs_upload *up, uint64_t size)
 {
     struct ufs_upload_run *run = up->run;
     assert(up->share_bytes == up->size);
-    size = min(size, UFS_PARTS_MAX * run->part_bytes);
-    const uint32_t count = (uint32_t)((size + run->part_bytes - 1) / run->part_bytes);
+    size = min(size, UFS_EARLY_PARTS_MAX * run->part_bytes);
+    const uint32_t count = part_count(run, size);
     const bool grows = run->busy && run->result == 0 && size > up->size && up->size % run->part_bytes == 0;
     struct ufs_part *parts = grows ? calloc(count, sizeof(*parts)) : NULL;
     if (!parts)
         return;
     for (uint32_t i = 0; i < count; i++)
-        parts[i] = i < up->parts
-                       ? run->parts[i]
-                       : (struct ufs_part){.number = i + 1, .size = min(run->part_bytes, size - i * run->part_bytes)};
+        parts[i] = i < up->parts ? run->parts[i] : planned_part(run, i + 1, size);
     for (struct slot *l = run->slots; l < run->slots + run->slot_count; l++)
         l->part = l->part ? &parts[l->part->number - 1] : NULL;
     free(run->parts);

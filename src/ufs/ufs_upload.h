@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The uploader writes one whole object of any size up to 5 TiB. A small object takes one request. A large one goes in parts,
+ * The uploader writes one whole object, up to ufs_object_bytes_max(). A small object takes one request. A large one goes in parts,
  * several at once, and can be resumed. The store copies the ranges that it already has. Conditions, tags and errors:
  * ufs_write.h.
  *
@@ -18,7 +18,8 @@
 #include "ufs/ufs_write.h"
 #include "wire/objects.h"
 
-#define UFS_OBJECT_MAX OBJECT_BYTES_MAX /* a larger object fails with -EFBIG */
+/* An upload that begins before its size is known sends at most this many parts. The other numbers stay free for larger ones. */
+#define UFS_EARLY_PARTS_MAX (UFS_PARTS_MAX / 10 * 9)
 
 /* The caller embeds this struct, zeroes it and fills the input. The input's pointers must stay valid until done. */
 struct ufs_upload {
@@ -37,7 +38,10 @@ struct ufs_upload {
     bool (*unchanged)(struct ufs_upload *up, uint64_t offset, uint64_t n);
     const struct object_part_sums *sums; /* a checksum for each part, or NULL. Only without a base */
     uint64_t part_bytes;                 /* the size of a part; 0: ufs_upload_part_bytes() chooses it */
-    bool in_parts;                       /* use a multipart upload even for a small object; that gives another ETag */
+    /* The parts after the first head_parts have tail_part_bytes, a multiple of part_bytes. 0: all have one size. */
+    uint32_t head_parts;
+    uint64_t tail_part_bytes;
+    bool in_parts; /* use a multipart upload even for a small object; that gives another ETag */
     /* Send the bytes of `base` through this process, never by a server-side copy. */
     bool never_copies;
     unsigned parallel;       /* parts at once; 0: 4 to 64, as the store's other uploads leave connections */
@@ -96,3 +100,10 @@ void ufs_upload_cancel(struct ufs_upload *up);
 
 /* Returns the size of all parts but the last, for an object of this size. An object that is no larger takes one request. */
 uint64_t ufs_upload_part_bytes(const struct ufs *u, uint64_t size);
+
+/* Lays out the parts of an upload that began before its size was known, so that the parts that it has sent stay valid.
+ * Changes nothing if up->size needs no larger parts, or if the store cannot take that layout. */
+void ufs_upload_keep_early_parts(const struct ufs *u, struct ufs_upload *up);
+
+/* Returns the size of the largest object that the store is known to take. A larger one fails with -EFBIG. */
+uint64_t ufs_object_bytes_max(const struct ufs *u);

@@ -260,12 +260,17 @@ bool task_is_unchanged(struct ufs_upload *up, uint64_t offset, uint64_t n)
     return true;
 }
 
+/* Does the store have the bytes at index * part_bytes? A part of the tail spans several indexes. */
 static bool store_has_part(struct task *t, uint64_t index)
 {
+    const struct ufs_upload *up = &t->upload;
     const struct ufs_part *parts = (const void *)t->parts.p;
     const uint64_t offset = index * t->part_bytes;
+    const bool is_in_tail = up->head_parts && index >= up->head_parts;
+    const uint64_t before =
+        is_in_tail ? up->head_parts + (index - up->head_parts) / (up->tail_part_bytes / t->part_bytes) : index;
     for (size_t n = 0; n < t->parts.n / sizeof(*parts); n++)
-        if (parts[n].number == index + 1)
+        if (parts[n].number == before + 1)
             return true;
     return t->copies_parts && task_is_unchanged(&t->upload, offset, min(t->part_bytes, t->what.size - offset));
 }

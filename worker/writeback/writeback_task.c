@@ -157,7 +157,7 @@ static void uploaded(struct ufs_upload *up)
         return on_write_result(t, up->result, up->message);
     if (up->result == 0)
         remember_parts(t);
-    if (up->result < 0 || up->size % t->part_bytes)
+    if (up->result < 0 || up->size % t->part_bytes || up->parts >= UFS_EARLY_PARTS_MAX)
         up->parts = 0; /* report no parts, so that the rest is uploaded only after the file's close */
     task_end(t, WRITEBACK_FAILED);
 }
@@ -245,6 +245,10 @@ static void write_file(struct task *t, struct ufs *u)
         up->compare = !t->began_early ? NULL : t->file ? &t->unpaced : up->source;
         up->sent = t->began_early ? &t->tasks->sent : NULL;
         up->share_bytes = t->what.flags & WRITEBACK_EARLY ? up->size : 0;
+    }
+    if (t->began_early && !t->segments.bytes) {
+        ufs_upload_keep_early_parts(u, up);
+        t->part_bytes = up->part_bytes ?: t->part_bytes;
     }
     assert(!t->in_upload && S_ISREG(t->what.mode) && t->what.step != WRITEBACK_DELETE);
     t->in_upload = true;
@@ -580,12 +584,14 @@ static void stat_directory(struct task *t, struct ufs *u)
     ufs_stat(u, &t->op, text_of(t->key), on_directory_stat);
 }
 
-/* Begins an upload before the close. It sends only whole parts, and stops once the file is so large that it needs a
- * larger part size. */
+/* Begins an upload before the close. It sends only whole parts of the least size, and leaves some part numbers for the
+ * rest of the file. */
 static void begin_early(struct task *t, const struct ufs *u)
 {
     t->in_op = false;
     t->began_early = true;
+    t->what.size = min(t->what.size, UFS_EARLY_PARTS_MAX * ufs_upload_part_bytes(u, 0));
+    t->part_bytes = t->upload.part_bytes ?: ufs_upload_part_bytes(u, 0);
     t->what.size -= t->what.size % t->part_bytes;
     if (t->what.size && t->part_bytes == ufs_upload_part_bytes(u, 0))
         start_next_request(t);

@@ -162,7 +162,7 @@ TEST(an_upload_that_ends_early_leaves_no_object)
         store = open_with(uri, NULL, NULL);
         reads = 0;
         static struct ufs_source zeros = {read_zeros};
-        upload = (struct ufs_upload){.key = TEXT("k"), .size = UFS_OBJECT_MAX, .source = &zeros};
+        upload = (struct ufs_upload){.key = TEXT("k"), .size = ufs_object_bytes_max(store), .source = &zeros};
         ufs_upload_start(store, &upload, on_uploaded);
         run();
         ck_assert_int_eq(upload.result, ending == FAIL ? -ENXIO : -ECANCELED);
@@ -170,4 +170,77 @@ TEST(an_upload_that_ends_early_leaves_no_object)
         ck_assert_int_eq(*upload.upload_id != '\0', ending == CLOSE); /* a closing store aborts nothing */
         ck_assert_int_eq(rmdir(dir) < 0, ending == CLOSE);
     }
+}
+
+/* ---- parts of two sizes ---- */
+
+static void close_store(void)
+{
+    ufs_close(store, on_closed, NULL);
+    run();
+}
+
+TEST(only_amazon_is_known_to_take_objects_above_5_tib)
+{
+    store = open_with("s3://bucket", "credentials", "none");
+    ck_assert_uint_eq(ufs_object_bytes_max(store), 50000ull << 30);
+    ck_assert_uint_eq(ufs_upload_part_bytes(store, ufs_object_bytes_max(store)), 5ull << 30);
+    close_store();
+    store = open_with("s3://bucket", "endpoint", "http://127.0.0.1:1");
+    ck_assert_uint_eq(ufs_object_bytes_max(store), 5ull << 40);
+    close_store();
+}
+
+TEST(a_file_that_outgrows_its_parts_keeps_the_early_ones)
+{
+    const uint64_t part = 16 << 20, head_bytes = UFS_EARLY_PARTS_MAX * part;
+    store = open_with("s3://bucket", "endpoint", "http://127.0.0.1:1");
+    upload = (struct ufs_upload){.size = UFS_PARTS_MAX * part};
+    ufs_upload_keep_early_parts(store, &upload);
+    ck_assert_uint_eq(upload.head_parts, 0);
+    for (uint64_t size = upload.size + 1; size < 3ull << 40; size += size / 7) {
+        upload = (struct ufs_upload){.size = size};
+        ufs_upload_keep_early_parts(store, &upload);
+        ck_assert_uint_eq(upload.head_parts * upload.part_bytes, head_bytes);
+        ck_assert_uint_eq(upload.tail_part_bytes % part, 0);
+        ck_assert_uint_ge(head_bytes + (UFS_PARTS_MAX - upload.head_parts) * upload.tail_part_bytes, size);
+    }
+    close_store();
+    store = open_with("r2://bucket", "account", "id");
+    upload = (struct ufs_upload){.size = 1ull << 40};
+    ufs_upload_keep_early_parts(store, &upload);
+    ck_assert_uint_eq(upload.head_parts, 0);
+    close_store();
+}
+
+static void on_complete(struct ufs_upload *up)
+{
+    ufs_close(store, on_closed, NULL);
+}
+
+TEST(parts_of_two_sizes_make_one_object)
+{
+    static char bytes[9500], stored[sizeof(bytes) + 1];
+    char uri[PATH_MAX], path[PATH_MAX];
+    struct ufs_memory_source source;
+    for (size_t n = 0; n < sizeof(bytes); n++)
+        bytes[n] = (char)(n % 251);
+    snprintf(uri, sizeof(uri), "file://%s", unit_tempdir());
+    snprintf(path, sizeof(path), "%.4000s/k", uri + strlen("file://"));
+    store = open_with(uri, NULL, NULL);
+    upload = (struct ufs_upload){.key = TEXT("k"),
+                                 .size = sizeof(bytes),
+                                 .source = ufs_memory_source_init(&source, bytes),
+                                 .part_bytes = 1000,
+                                 .head_parts = 3,
+                                 .tail_part_bytes = 3000};
+    ufs_upload_start(store, &upload, on_complete);
+    run();
+    ck_assert_int_eq(upload.result, 0);
+    ck_assert_uint_eq(upload.parts, 6);
+    FILE *object = fopen(path, "r");
+    ck_assert_ptr_nonnull(object);
+    ck_assert_uint_eq(fread(stored, 1, sizeof(stored), object), sizeof(bytes));
+    fclose(object);
+    ck_assert_mem_eq(stored, bytes, sizeof(bytes));
 }
