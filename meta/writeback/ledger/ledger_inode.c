@@ -68,6 +68,22 @@ static bool must_spill(const struct ledger *l, const struct writeback_item *t)
            (writeback_has_writers(l->u, i) || is_closed_draft || writeback_is_stranded(l->u, i));
 }
 
+/*
+ * May a request for another file still change the key, such as the deletion of a removed file? In S3, a request between
+ * the start and the end of a multipart upload can overrule that upload, whose completion may even seem to succeed. Once
+ * the file has the name, such a request can come only from an older change: one in the inbox, or a renamed directory.
+ */
+static bool key_is_unsettled(struct ledger *l, const struct writeback_item *t)
+{
+    struct ledger_key k;
+    struct ledger_entry rename;
+    if (t->inode.writeback_since_ns >= l->horizon_ns ||
+        ledger_find_above(l, NULL, KINDS_RENAME, ledger_path_above(t->path), &rename))
+        return true;
+    return ledger_key_peek(l, t->path, false, &k) &&
+           (k.row.first_entry || k.row.writer || l->u->now_ns < k.row.fence_until_ns);
+}
+
 /* Begins or continues the upload of a file that is still being written (writeback_early.c). */
 static int advance_early_upload(struct ledger *l, struct writeback_item *t)
 {
@@ -77,9 +93,11 @@ static int advance_early_upload(struct ledger *l, struct writeback_item *t)
         return ledger_give_step(l, t, (struct ledger_step){.early = true});
     const bool in_place = t->path.n && (!t->at.key.n || text_equal(t->at.key, t->path));
     int r = has_slot && in_place && !t->row.step && !t->row.attempts ? writeback_early_may_begin(t) : 0;
-    if (r != 0)
-        return r < 0 ? r : ledger_try_step(l, t, NULL, (struct ledger_step){WRITEBACK_UPLOAD, t->path, .early = true});
-    const bool is_growing = t->row.step && (int64_t)(now - 2 * WRITEBACK_DELAY_NS) < t->inode.ctime_ns;
+    if (r < 0)
+        return r;
+    if (r && !key_is_unsettled(l, t))
+        return ledger_try_step(l, t, NULL, (struct ledger_step){WRITEBACK_UPLOAD, t->path, .early = true});
+    const bool is_growing = (t->row.step || r) && (int64_t)(now - 2 * WRITEBACK_DELAY_NS) < t->inode.ctime_ns;
     return revisit_at(l, t, now + (is_growing ? WRITEBACK_EARLY_NS : WRITEBACK_DELAY_NS));
 }
 

@@ -184,6 +184,35 @@ arrives() {
 }
 
 # With the default bounds, in a directory that the mount has just made.
+# In S3, a DELETE between the start and the end of a multipart upload overrules that upload.
+begins_after_deletion() { # KEY COMMAND...
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    far_start
+    echo old | s3_put data "$1" -
+    mkdir m
+    CV_TEST_BOUNDS=writeback_early_bytes=5242880 attach --mode fs --param part_size=5MiB
+    c mount :/s m 3>&-
+    head -c 16M /dev/urandom >file
+    "${@:2}"
+    exec 7>"m/$1"
+    cat file >&7
+    until_ok 30 has_parts 3
+    until_ok 30 grep -q "^DELETE .* /data/$1$" far.log
+    [ "$(grep -oE "^(DELETE .* /data/$1$|POST .*uploads)" far.log | cut -d ' ' -f 1 | xargs)" = "DELETE POST" ]
+    exec 7>&-
+    c sync flush :/s
+    cmp file "$s3_data/data/$1"
+    parts_sent 4
+}
+
+@test "the upload begins after the deletion of a removed file of its name" {
+    begins_after_deletion file rm m/file
+}
+
+@test "the upload begins after a renamed directory has left its key" {
+    begins_after_deletion last/file eval 'mv m/last m/older; mkdir m/last'
+}
+
 @test "the first whole part begins the upload" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     far_start
