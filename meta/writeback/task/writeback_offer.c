@@ -7,6 +7,7 @@
 
 #define YIELD_MS         100u /* the longest time between checks of writers that have not yielded */
 #define RESPONSE_BYTES   (256u << 10)
+#define FULL_NS          (1000 * WRITEBACK_MS) /* a writer that waits for space asks the leader more often than this */
 #define ACTIVE_WORKER_NS (3000 * WRITEBACK_MS) /* a worker that has polled within this time will take its own files */
 
 bool writeback_offer_is_full(const struct writeback_offer *o)
@@ -37,7 +38,10 @@ int writeback_offer_passes_large(const struct writeback_offer *o, struct writeba
     return o->large + o->kept_large >= o->msg->slots_large ? 1 : writeback_offer_is_anothers(o, t);
 }
 
-/* Most writers pause within a millisecond, so the worker's next poll comes soon at first, and later less often. */
+/*
+ * Most writers pause within a millisecond, so a slot is kept for their file, and the worker's next poll comes soon at
+ * first. But a writer that waits for space cannot pause. No slot is kept then, since it needs the other uploads.
+ */
 bool writeback_offer_awaits_writers(struct writeback_offer *o, const struct writeback_item *t,
                                     enum writeback_writers writers, bool large)
 {
@@ -47,8 +51,9 @@ bool writeback_offer_awaits_writers(struct writeback_offer *o, const struct writ
         return false;
     if (o->put && writers == WRITERS_ACTIVE && pause_begin(u, t->inode.id, PAUSE_UPLOAD)) {
         again_ms = min(again_ms, 1 + pause_age_ns(u, t->inode.id) / WRITEBACK_MS / 2);
-        o->kept++;
-        o->kept_large += large;
+        const bool keeps = u->now_ns >= registry_find(&u->m->counter_rows, t->inode.attachment)->awaited_ns + FULL_NS;
+        o->kept += keeps;
+        o->kept_large += keeps && large;
     }
     u->q->hold_ms = min(u->q->hold_ms, (uint32_t)again_ms);
     return true;

@@ -232,6 +232,8 @@ int op_writeback_room(struct run *u)
     struct writeback_backlog others = {0};
     struct meta_inode i;
     int r = read_target(u, msg->inode, &i);
+    if (r == 0 && !u->dry && writeback_is_on(u, i.attachment))
+        registry_find(&u->m->counter_rows, i.attachment)->awaited_ns = u->now_ns;
     if (r == 0)
         r = read_others(u, i.id, &others);
     if (r == 0 && (r = move_request(u, &i, msg)) > 0)
