@@ -382,6 +382,7 @@ struct meta_request {
      * write-back fetch rows even beyond the limit of writeback_may_read_ahead(). */
     uint32_t prepares;
     uint32_t rows_read;            /* the rows that all runs of the request have read; for metrics */
+    uint64_t branches;             /* a bit for each enum writeback_branch that the request has taken; for metrics */
     bool skips_install;            /* meta_read() found the fetched rows not worth caching with meta_install() */
     struct meta_unlisted unlisted; /* the query that the request needs, after -CV_NOT_LISTED */
     struct meta_expiring expiring;

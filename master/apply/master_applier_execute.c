@@ -172,6 +172,8 @@ static bool execute_one(struct master_applier *s, struct master_request *q, uint
         return true;
     }
     COUNT(s, executed, 1);
+    for (; q->meta.branches; q->meta.branches &= q->meta.branches - 1)
+        COUNT(s, writeback_branches[__builtin_ctzll(q->meta.branches)], 1);
     if (!q->meta.changed) { /* a change needs no check: its commit proves the leadership */
         q->term = s->term;
         q->executed_ns = clock_ns();

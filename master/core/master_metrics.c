@@ -29,6 +29,10 @@ enum master_op master_op_of(uint16_t type)
     }
 }
 
+#define BRANCH(name) #name,
+const char *const master_branch_names[BRANCH_COUNT] = {WRITEBACK_BRANCHES_(BRANCH)};
+#undef BRANCH
+
 #define METRICS_DEF    "master/core/master_metrics.def"
 #define METRICS_STRUCT struct master_metrics
 #define GAUGES_STRUCT  struct master_gauges

@@ -5,6 +5,7 @@
 
 #include "conf/metrics.h"
 #include "meta/meta.h"
+#include "meta/meta_branches.h"
 
 /* LOCAL(name): a request that the daemon handles itself, outside the core. */
 // clang-format off
@@ -29,6 +30,8 @@ enum master_op {
 };
 /* Each operation's label, which is its message's name. Set before main(). */
 extern const char *master_op_names[MASTER_OP_COUNT];
+
+extern const char *const master_branch_names[BRANCH_COUNT];
 
 /* Returns the operation under which metrics count a message type. */
 enum master_op master_op_of(uint16_t type);

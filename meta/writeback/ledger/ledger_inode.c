@@ -49,6 +49,7 @@ static bool step_is_wanted(const struct writeback_item *t, const struct ledger_e
 static int continue_step(struct ledger *l, struct writeback_item *t, struct ledger_entry *e)
 {
     if (t->row.running) { /* the worker's lease is over */
+        writeback_count(l->u, BRANCH_ledger_fence);
         t->row.running = false;
         t->row.fence_until_ns = l->u->now_ns + ledger_fence_ns(l);
     }
@@ -129,6 +130,7 @@ static int await_finalization(struct ledger *l, struct writeback_item *t)
 static int keep_queued_as_saved(struct ledger *l, struct writeback_item *t)
 {
     struct meta_inode *i = &t->inode;
+    writeback_count(l->u, BRANCH_ledger_saved);
     l->news = !(i->writeback_flags & MARK_SAVED);
     i->writeback_flags = i->nlink ? MARK_SAVED : i->writeback_flags | MARK_SAVED;
     i->writeback_moved_ns = 0;
@@ -143,6 +145,7 @@ static int make_clean(struct ledger *l, struct writeback_item *t, uint64_t due_n
     int r = writeback_offer_is_anothers(l->offer, t);
     if (r != 0)
         return r < 0 ? r : LEDGER_PASSED;
+    writeback_count(l->u, due_ns ? BRANCH_ledger_clean : BRANCH_ledger_finish);
     const int n = writeback_clean_read(t, &blocks);
     if (ledger_ok(l, n) && ledger_reserve(l, (uint32_t)n, 16ull * (uint32_t)n))
         writeback_offer_clean(l->offer, t, &blocks, (uint32_t)n);

@@ -59,10 +59,29 @@ uint64_t ledger_recheck_ns(const struct ledger *l, uint64_t since_ns)
     return now + (pause < POLL_MIN_NS ? POLL_MIN_NS : min(pause, longest));
 }
 
+static void count_wait(const struct ledger *l, enum writeback_reason reason)
+{
+    static const enum writeback_branch branches[] = {
+        [REASON_DELAY] = BRANCH_ledger_wait_delay,
+        [REASON_ENTRY] = BRANCH_ledger_wait_entry,
+        [REASON_QUIET] = BRANCH_ledger_wait_quiet,
+        [REASON_WRITER] = BRANCH_ledger_wait_writer,
+        [REASON_KEY] = BRANCH_ledger_wait_key,
+        [REASON_BLOCKED_KEY] = BRANCH_ledger_wait_blocked_key,
+        [REASON_CLASH] = BRANCH_ledger_wait_clash,
+        [REASON_FENCE] = BRANCH_ledger_wait_fence,
+        [REASON_OLD_FILES] = BRANCH_ledger_wait_old_files,
+        [REASON_OLD_MARKER] = BRANCH_ledger_wait_old_marker,
+    };
+    assert(reason < array_size(branches) && branches[reason]);
+    writeback_count(l->u, branches[reason]);
+}
+
 /* Records why the visited entry or inode waits, and when to visit it again. until_ns is 0 if the end of the wait is not known. */
 static void note_wait(struct visit n, enum writeback_reason reason, uint64_t until_ns)
 {
     struct ledger *l = n.l;
+    count_wait(l, reason);
     until_ns = until_ns ?: ledger_recheck_ns(l, n.e ? n.e->row.first_ns : n.t->inode.writeback_since_ns);
     if (n.t)
         ledger_item_put(l, n.t, until_ns);
@@ -157,6 +176,7 @@ static int await_step(struct visit n, struct writeback_item *other, bool needs_c
 
 int ledger_block(struct ledger *l, struct writeback_item *t, uint32_t error)
 {
+    writeback_count(l->u, BRANCH_ledger_block);
     writeback_block(t, error);
     l->news |= !(t->before.writeback_flags & MARK_BLOCKED);
     ledger_item_put(l, t, max(ledger_recheck_ns(l, t->inode.writeback_since_ns), l->u->now_ns + WRITEBACK_DELAY_NS));
@@ -561,6 +581,7 @@ int ledger_advance_write(struct ledger *l, struct writeback_item *t, struct ledg
                         min(due == UINT64_MAX ? ledger_recheck_ns(l, e->row.first_ns) : due, now + WRITEBACK_DELAY_NS));
     int r = s.step ? await_order(n) : lack_version(n);
     if (r == GOES_ON && is_there) {
+        writeback_count(l->u, BRANCH_ledger_skip);
         ledger_end(l, e);
         ledger_item_entry(l, t);
         ledger_item_put(l, t, writeback_item_front(t));

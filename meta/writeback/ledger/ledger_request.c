@@ -27,6 +27,7 @@ int ledger_give_deletion(struct ledger *l, struct ledger_entry *e, struct ledger
     ledger_assert(l, !ledger_key_user(l, k)); /* no file has its content there any more (rule K3) */
     if (k->directory && l->real)
         task.expect.etag = TEXT(""); /* a real directory must be deleted, even if we only created it implicitly */
+    writeback_count(l->u, BRANCH_ledger_delete);
     k->row.left = true;
     k->row.task_id = task.task_id;
     k->row.worker = l->offer->msg->worker;

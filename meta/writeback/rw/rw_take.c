@@ -152,6 +152,18 @@ static bool waits_for_spreading(const struct writeback_item *t)
     return renamed && writeback_counters(t->u, t->inode.attachment).spreading;
 }
 
+/* Counts an action that gives no task. */
+static void count_action(const struct run *u, enum rw_action action)
+{
+    static const enum writeback_branch branches[] = {
+        [RW_WAIT] = BRANCH_rw_wait,         [RW_FENCE] = BRANCH_rw_fence, [RW_DROP] = BRANCH_rw_drop,
+        [RW_WITHDRAW] = BRANCH_rw_withdraw, [RW_BLOCK] = BRANCH_rw_block, [RW_SAVED] = BRANCH_rw_saved,
+        [RW_KEEP] = BRANCH_rw_keep,         [RW_CLEAN] = BRANCH_rw_clean, [RW_FINISH] = BRANCH_rw_finish,
+    };
+    assert(action < array_size(branches) && branches[action]);
+    writeback_count(u, branches[action]);
+}
+
 static int take_one(struct writeback_pass *pass, uint64_t inode)
 {
     struct run *u = pass->offer.u;
@@ -176,6 +188,7 @@ static int take_one(struct writeback_pass *pass, uint64_t inode)
         writeback_item_forget_errors(t);
     if (k.plan.step)
         return give_step(&k);
+    count_action(u, k.plan.action);
     if (pass->offer.put)
         pause_end(u, inode, PAUSE_UPLOAD);
     if (k.plan.action == RW_FINISH || k.plan.action == RW_CLEAN)

@@ -71,10 +71,35 @@ void writeback_offer_lease(const struct writeback_offer *o, struct writeback_ite
     t->row.sent_bytes = 0;
 }
 
+#define OF_PLANNER(t, name) ((t)->row.in_ledger ? BRANCH_ledger_##name : BRANCH_rw_##name)
+
+static enum writeback_branch branch_of(const struct writeback_item *t, const struct rec_writeback_task *task)
+{
+    if (task->flags & WRITEBACK_CHECK)
+        return OF_PLANNER(t, check);
+    if (task->flags & WRITEBACK_EARLY)
+        return OF_PLANNER(t, early);
+    if (writeback_key_begins(task->upload_id, TEXT(WRITEBACK_EARLY_ID)))
+        return OF_PLANNER(t, adopt);
+    if (task->flags & WRITEBACK_AGAIN)
+        return OF_PLANNER(t, repeat);
+    if (task->flags & WRITEBACK_IF_MISSING && !S_ISDIR(task->mode))
+        return OF_PLANNER(t, skip);
+    if (task->step == WRITEBACK_DELETE)
+        return OF_PLANNER(t, delete);
+    if (writeback_is_staging_key(task->key))
+        return task->step == WRITEBACK_COPY ? OF_PLANNER(t, stage) : OF_PLANNER(t, spill);
+    if (task->step == WRITEBACK_COPY)
+        return writeback_is_staging_key(task->base.key) ? OF_PLANNER(t, unstage) : OF_PLANNER(t, copy);
+    return task->base.key.n ? OF_PLANNER(t, change) : OF_PLANNER(t, upload);
+}
+
 int writeback_offer_append(const struct writeback_offer *o, struct writeback_item *t, struct rec_writeback_task *task,
                            const struct writeback_version *version)
 {
     const int left_out = writeback_task_append(t, task, version, &o->u->q->data);
+    if (left_out >= 0 && o->put)
+        writeback_count(o->u, branch_of(t, task));
     if (left_out > 0 && o->put)
         log_warn(0,
                  "write back inode %llu: the store does not get %d of the changes of extended attributes: "

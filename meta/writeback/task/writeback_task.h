@@ -3,7 +3,13 @@
  * and to record the workers' reports. */
 #pragma once
 
+#include "meta/meta_branches.h"
 #include "meta/writeback/writeback_item.h"
+
+static inline void writeback_count(const struct run *u, enum writeback_branch branch)
+{
+    u->q->branches |= (uint64_t)!u->dry << branch;
+}
 
 /* --- writeback_spread.c --- */
 int writeback_spread(struct run *u, uint32_t attachment);
