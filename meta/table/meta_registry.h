@@ -31,7 +31,7 @@ struct registry_row {
      * poll for write-back tasks. For an attachment: the last progress of an upload.
      */
     uint64_t hint_ns;
-    uint64_t awaited_ns; /* for an attachment: when a program last waited for its store */
+    uint64_t awaited_ns; /* when a program last waited: for an attachment's store, or for space with a counter row */
     uint64_t served_ns;  /* for a counter row with a ledger: all inodes due before this time were visited */
     uint64_t swept;      /* for a counter row: the next queued inode to scan while a restored cluster is paused */
     uint64_t sweep_ns;   /* for a counter row: when the scan from `swept` continues */
