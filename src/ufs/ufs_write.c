@@ -25,6 +25,7 @@ static const struct probe_step {
      * that object behind. */
     {UFS_WRITE_DELETE},
     {UFS_WRITE_PUT},
+    {UFS_WRITE_DESCRIBE}, /* a changed object keeps its tags only if we may read them */
     {UFS_WRITE_PUT, UFS_ENFORCES_PUT | UFS_ENFORCES_CREATE, &ufs_absent},
     {UFS_WRITE_PUT, UFS_ENFORCES_PUT, &another},
     {UFS_WRITE_DELETE, UFS_ENFORCES_DELETE, &another},
@@ -39,6 +40,7 @@ struct probe {
     bool written;  /* the probe's test object may exist in the store */
     bool in_doubt; /* the store may still execute a PUT, even after our DELETE */
     char key[sizeof(UFS_HIDDEN) + 32];
+    struct buf description;
     /* The fields below are for the test of whether a multipart upload enforces its condition. */
     const struct ufs_identity *expect;
     struct ufs_memory_source memory;
@@ -73,6 +75,7 @@ static void probe_finish(struct probe *p)
         memcpy(why, op->message, sizeof(why));
         snprintf(op->message, sizeof(op->message), UFS_PROBE_LEFT " (%s): %.310s", p->key, why);
     }
+    buf_fini(&p->description);
     free(p);
     ufs_finish(op, result);
 }
@@ -140,6 +143,7 @@ static void probe_step(struct probe *p)
     const struct ufs_write w = {.kind = steps[p->at].kind,
                                 .key = text_of(p->key),
                                 .expect = steps[p->at].expect,
+                                .ret_description = &p->description,
                                 .in_doubt = steps[p->at].kind == UFS_WRITE_PUT ? &p->in_doubt : NULL};
     probe_send(p, &w, probe_stepped);
 }
@@ -148,7 +152,8 @@ static void probe_stepped(struct ufs_op *step)
 {
     struct probe *p = container_of(step, struct probe, step);
     const unsigned last = array_size(steps) - 1;
-    int r = steps[p->at].tests ? 0 : step->result;
+    const bool may_fail = steps[p->at].tests || (steps[p->at].kind == UFS_WRITE_DESCRIBE && step->result != -EACCES);
+    int r = may_fail ? 0 : step->result;
     if (steps[p->at].kind == UFS_WRITE_PUT)
         p->written |= step->result == 0 || step->result == -CV_DEADLINE || step->result == -ECANCELED || p->in_doubt;
     p->written &= p->at < last || step->result < 0;
@@ -158,6 +163,8 @@ static void probe_stepped(struct ufs_op *step)
         probe_end(p, p->cancelled ? -ECANCELED : r);
         return;
     }
+    if (steps[p->at + 1].kind == UFS_WRITE_DESCRIBE && !(ufs_abilities(p->op->ufs) & UFS_CAN_DESCRIBE))
+        p->at++;
     p->at = has_conditions(p->op->ufs) || !steps[p->at + 1].tests ? p->at + 1 : last;
     probe_step(p);
 }

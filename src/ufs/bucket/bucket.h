@@ -53,6 +53,7 @@ struct bucket {
     bool refuses_md5;   /* the service refuses Content-MD5; the header with a CRC32 takes its place */
     bool bare_etags;    /* If-Match of a write must have no quotes */
     bool no_tags;       /* skip the request for an object's tags, unless a HEAD has counted some */
+    bool may_read_tags; /* a request for tags has succeeded */
     bool no_acls;       /* objects have no ACLs that need a separate request */
     /* The kinds of writes whose conditions the service refuses, a bit for each enum ufs_write_kind. */
     unsigned refuses_conditions;

@@ -539,10 +539,30 @@ static bool has_tags(const struct bucket_write *x)
     return strtoul(bucket_headers_value(&x->inherited, "x-amz-tagging-count"), NULL, 10) > 0;
 }
 
+/* Must the write fail if we may not read tags? A HEAD then does not count them either. The probe of an attachment checks
+ * that right, unless tags=none. An older attachment may lack it, and can still change the objects that Curvine wrote. */
+static bool needs_right_to_tags(const struct bucket_write *x)
+{
+    if (strcmp(ufs_param(x->job->op->ufs, "tags"), "none") == 0)
+        return false;
+    if (x->w->kind == UFS_WRITE_DESCRIBE)
+        return x->job->op->change->blind;
+    return x->origin == BUCKET_SAME_PLACE && !*bucket_headers_value(&x->inherited, BUCKET_META "cv-write");
+}
+
+static bool may_have_tags(const struct bucket_write *x)
+{
+    const struct bucket *b = bucket_of(x->job);
+    return has_tags(x) || !b->no_tags || (b->place.aws && !b->may_read_tags && needs_right_to_tags(x));
+}
+
 static void on_tags(struct bucket_job *j)
 {
     struct bucket_write *x = bucket_write_of(j);
-    if (take_document(x, has_tags(x), bucket_protection_note_tags, &bucket_of(j)->no_tags))
+    const bool denied = result_of(j) == -EACCES;
+    bucket_of(j)->may_read_tags |= result_of(j) == 0;
+    if (take_document(x, has_tags(x) || (denied && needs_right_to_tags(x)), bucket_protection_note_tags,
+                      &bucket_of(j)->no_tags))
         get_acl(x);
 }
 
@@ -567,7 +587,7 @@ static void on_previous_stat(struct bucket_job *j)
     x->inherited = j->seen;
     j->seen = (struct bucket_headers){0};
     bucket_of(j)->no_tags |= has_tags(x); /* this service's HEAD counts tags, so later writes can rely on the count */
-    if (!(copies && j->dialect->copies_tags) && (has_tags(x) || !bucket_of(j)->no_tags))
+    if (!(copies && j->dialect->copies_tags) && may_have_tags(x))
         get_document(x, j->dialect->tags_query, on_tags);
     else
         get_acl(x);

@@ -227,7 +227,8 @@ static const char *permission(const struct bucket_job *j)
     if (strstr(j->said, "endpoint"))
         return "check region and endpoint: the bucket lives elsewhere";
     if (j->call && j->call->kind.verb == UFS_GET)
-        return "the object has tags, which must stay: allow oss:GetObjectTagging";
+        return "a changed object must keep its tags: allow oss:GetObjectTagging, or if objects have none give --param "
+               "tags=none";
     switch (bucket_kind_of(j)->verb) {
     case UFS_LIST: return "the policy must allow oss:ListObjects, oss:ListParts and oss:ListMultipartUploads";
     case UFS_POST:

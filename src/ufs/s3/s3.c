@@ -70,7 +70,8 @@ static const char *permission(const struct bucket_job *j)
     if (strcmp(j->code, "AccessDenied") != 0)
         return "check access_key, secret_key, region and the policy";
     if (j->call && bucket_kind_of(j)->verb == UFS_GET)
-        return "the object has tags, which must stay: allow s3:GetObjectTagging";
+        return "a changed object must keep its tags: allow s3:GetObjectTagging, or if objects have none give --param "
+               "tags=none";
     if (j->call && j->call->query.n && bucket_kind_of(j)->verb != UFS_PUT && bucket_kind_of(j)->verb != UFS_POST)
         return "allow s3:AbortMultipartUpload, s3:ListMultipartUploadParts, s3:ListBucketMultipartUploads";
     switch (bucket_kind_of(j)->verb) {
