@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 #include <unistd.h>
 
 #include "attachment/store_name.h"
@@ -131,9 +130,8 @@ static int choose_for_eviction(struct cli *cli, struct attachment *a)
     return r < 0 ? cli_fail(cli, r, NULL, "attach :%s", a->path) : CLI_OK;
 }
 
-/* Handles a store that another, writable attachment writes to. Its objects keep symlinks and modes in their metadata,
- * and reading that costs a HEAD for each object. So a plain attachment only gets a hint to turn that on. An attachment
- * for cv freeze gets it turned on, because a frozen set must be the data as it was written. */
+/* Handles a store that another, writable attachment writes to. Its objects keep symlinks and modes in their metadata.
+ * The leader's sample of the objects may miss those, and cannot show the ones that are still to come. */
 static int follow_writer(struct cli *cli, struct curvine *cv, struct attachment *a)
 {
     struct buf body cleanup(buf_fini) = {0};
@@ -150,17 +148,11 @@ static int follow_writer(struct cli *cli, struct curvine *cv, struct attachment 
             !store_name_of(m.uri, &m.params, &theirs) || store_compare(&ours, &theirs) == STORE_OTHER ||
             !(store_name_is_within(&ours, &theirs) || store_name_is_within(&theirs, &ours)))
             continue;
-        cli_say(cli, "':" TEXT_FMT "' writes symlinks, owners and modes to these objects: %s\n", TEXT_ARG(m.path),
-                a->is_for_freeze ? "the set gets attributes=metadata, for a HEAD each"
-                                 : "to read them so, attach with --param attributes=metadata");
-        const int r = a->is_for_freeze ? attachment_params_offer(&a->params, "attributes", "metadata", "cv freeze") : 0;
+        cli_say(cli, "':" TEXT_FMT "' writes symlinks and modes to these objects, so attributes=metadata shows them\n",
+                TEXT_ARG(m.path));
+        const int r = attachment_params_offer(&a->params, "attributes", "metadata", "another attachment");
         return r < 0 ? cli_fail(cli, r, NULL, "attach :%s", a->path) : CLI_OK;
     }
-    const bool can_be_written =
-        !text_equal(ours.family, TEXT("hf")) && strncasecmp(a->uri, "http", strlen("http")) != 0;
-    /* No attachment here writes to the store, but another cluster may have. So give a general hint. */
-    if (can_be_written && cli->form == OUT_TABLE && isatty(STDERR_FILENO))
-        cli_say(cli, "if Curvine wrote these objects, their symlinks and modes need --param attributes=metadata\n");
     return CLI_OK;
 }
 

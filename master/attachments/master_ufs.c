@@ -19,6 +19,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "master/attachments/master_left_out.h"
+#include "master/attachments/master_sample.h"
 #include "master/attachments/master_versions.h"
 #include "ufs/ufs_write.h"
 #include "wire/meta_flags.h"
@@ -384,11 +385,28 @@ void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params
     for (unsigned i = 0; i < c->host.count; i++)
         master_ufs_check_add(c, params, c->host.params[i].name, c->host.params[i].value);
     /* A new read-only attachment of another Curvine cluster shows that cluster's permissions. Its private files would
-     * otherwise be public here. */
-    if (c->is_new && c->is_cluster && !c->writes)
+     * otherwise be public here. One of a bucket that Curvine has written shows the stored symlinks and modes. */
+    if (c->is_new && (c->is_cluster || c->sample.is_ours) && !c->writes)
         master_ufs_check_add(c, params, "attributes", "metadata");
     else
         master_ufs_check_add(c, params, "conditions", c->conditions);
+}
+
+static bool needs_sample(const struct master_ufs_check *c)
+{
+    for (unsigned i = 0; i < c->count; i++)
+        if (strcmp(c->params[i].name, "attributes") == 0)
+            return false;
+    return c->is_new && !c->writes && ufs_abilities(c->ufs) & UFS_CAN_DESCRIBE && !ufs_is_cluster(c->ufs);
+}
+
+static void sampled(struct master_ufs_check *c, int result)
+{
+    if (c->sample.is_ours)
+        add_remark(c, "Curvine has written objects here, so attributes=metadata shows their symlinks and modes");
+    else if (c->sample.is_unknown)
+        add_remark(c, "the store has not shown whether Curvine wrote its objects: if so, give attributes=metadata");
+    check_end(c, result);
 }
 
 static void check_done(struct ufs_op *op)
@@ -399,6 +417,8 @@ static void check_done(struct ufs_op *op)
     bool empty = op->result == -ENOENT && !(ufs_abilities(c->ufs) & UFS_CAN_RENAME);
     if (c->freeze && op->result == 0)
         return master_versions_query(c, c->u->loop, check_end);
+    if (op->result == 0 && needs_sample(c))
+        return master_sample_query(c, sampled);
     if (!c->writes || (op->result < 0 && !empty))
         return check_end(c, op->result);
     if (empty)

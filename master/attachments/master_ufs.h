@@ -38,6 +38,8 @@ void master_ufs_stop(struct master_ufs *u);
 struct loop *master_ufs_loop(struct master_ufs *u);
 
 /* --- preflight: checks a store before an attachment is created or changed --- */
+#define SAMPLE_KEYS 7u
+
 struct master_ufs_check {
     /* The results of the check. message has the failure and its remedy, or a remark, or "". */
     int result;
@@ -65,6 +67,13 @@ struct master_ufs_check {
     int host_result;           /* not 0: the store has refused the leader's settings, and host_message says why */
     char host_message[800];
     struct buf amended;
+    struct master_sample {        /* see master_sample.h */
+        bool is_ours, is_unknown; /* is_unknown: the store has failed to show a part of the sample */
+        void (*done)(struct master_ufs_check *c, int result);
+        struct buf keys[SAMPLE_KEYS];
+        uint64_t newest_ns, smallest_bytes;
+        unsigned directories, next;
+    } sample;
     /* The following fields belong to master_versions.c. */
     void (*versions_done)(struct master_ufs_check *c, int result);
     struct loop *versions_loop;

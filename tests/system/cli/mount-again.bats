@@ -136,6 +136,7 @@ END
     run -1 c mount update :/v1 --param file_mode=600
     has CV_FROZEN
     c freeze s3://data :/v1 --param attributes=metadata
-    run -0 c mount s3://data :/view
-    has "--param attributes=metadata"
+    c mount s3://data :/view
+    run -0 c fs ls -l :/view
+    has lrwxrwxrwx
 }

@@ -41,7 +41,7 @@ END
 @test "a symlink of OSS is listed and copied as its target" {
     printf 'latest\t{"link": "model"}\nmodel\t{"size": 8000}\n' >keys
     inventory
-    attach
+    attach --param attributes=none
     [ "$(c fs ls :/data --json | jq -c 'map(.size)')" = '[8000,8000]' ]
     [ "$(requests HEAD)" = 1 ]
     c copy s3://data "file://$PWD/out" "${s3_params[@]/--param/--from-param}"

@@ -68,6 +68,49 @@ PROTECTED=('x-amz-server-side-encryption: aws:kms' 'x-amz-server-side-encryption
     done
 }
 
+@test "without the right to read tags, no object loses them unless the user accepts that" {
+    s3_start data
+    echo first | s3_put data tagged -
+    s3_curl "data/tagged?tagging=" -X PUT --data-binary '<Tagging><TagSet><Tag><Key>a</Key><Value>blue</Value></Tag></TagSet></Tagging>'
+    s3_proxy --path tagging --rules rules
+    s3_params[1]=endpoint=$s3_proxy_endpoint
+    attach --rw
+    echo "--method GET --status 403 --code AccessDenied" >rules
+    run -1 c mount --rw s3://data :/new "${s3_params[@]}"
+    has "s3:GetObjectTagging"
+    c mount --rw s3://data :/new "${s3_params[@]}" --param tags=none
+    echo ours >ours
+    for _ in 1 2; do cp ours m/ours; done
+    run -1 cp ours m/tagged
+    has "Permission denied"
+    rm rules
+    saved
+    s3_get data tagged | cmp - ours
+    s3_curl "data/tagged?tagging=" | grep blue
+}
+
+@test "a default attachment shows the symlinks and modes that Curvine has stored, and samples any other bucket" {
+    seq -f data/%04g 300 >objects
+    mock_start s3 --objects objects
+    up
+    c mount s3://data :/foreign "${s3_params[@]}"
+    [ "$(c fs ls -l :/foreign/data | grep -c rw-r--r--)" = 300 ]
+    (($(grep -c ^HEAD s3.log) <= 9))
+    attach --mode fs
+    mkdir m/runs
+    (umask 077 && echo secret >m/runs/private)
+    ln -s private m/runs/link
+    c umount m
+    c umount --wait :/s
+    for prefix in "" /runs; do
+        c mount s3://data$prefix :/read "${s3_params[@]}"
+        run -0 c fs ls -lR :/read
+        has lrwxrwxrwx
+        has -rw-------
+        c umount :/read
+    done
+}
+
 @test "a copy to another service keeps headers and tags, and never decrypts by default" {
     mock_start first
     samples
