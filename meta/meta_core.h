@@ -146,6 +146,7 @@ struct hold_wait {
 #define MOVES_MAX               64
 #define PURGE_RING              1024
 #define WRITEBACK_CHANGED_SLOTS 4096
+#define REWRITE_SLOTS           4096
 
 /* The size of the table that has the last change of each inode and name, by hash. A collision only makes a provisional
  * change wait needlessly. */
@@ -203,9 +204,16 @@ struct meta {
     struct fresh listed, looked_up; /* when directories were last listed whole; when names were last confirmed */
     /* The directories whose listing was speculative; UINT64_MAX: their earlier listings were too. */
     struct fresh guessed;
-    struct fresh took;          /* directories whose listing takes long, with its duration in place of a time */
-    struct fresh conflicts;     /* when a close or fsync first reported a file's write conflict (rw_conflict.c) */
-    uint16_t forgettings[1024]; /* how often cv free --names has forgotten names, by directory */
+    struct fresh took;      /* directories whose listing takes long, with its duration in place of a time */
+    struct fresh conflicts; /* when a close or fsync first reported a file's write conflict (rw_conflict.c) */
+    /* With --rw (writeback_rewrite.h): when a reader last opened or closed a file, or a file was created in a directory. */
+    struct fresh opened;
+    /* Inodes with a similar hash share a slot. Readers write it under the shared lock. */
+    struct rewrite_slot {
+        _Atomic uint64_t fetched;             /* a worker has fetched this inode since a reader last opened it */
+        _Atomic uint64_t checked, checked_ns; /* a writer of this inode waits for the store since this time */
+    } rewrites[REWRITE_SLOTS];
+    uint16_t forgettings[1024];                 /* how often cv free --names has forgotten names, by directory */
     uint32_t attachment_next, attachment_limit; /* the next attachment's id: with uncommitted changes, and committed */
 
     bool leading, purge_allowed;

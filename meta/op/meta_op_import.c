@@ -42,6 +42,7 @@
 #include "meta/step/meta_date.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_vacant.h"
+#include "meta/writeback/task/writeback_rewrite.h"
 #include "meta/writeback/writeback_item.h"
 #include "attachment/store_time.h"
 #include "attachment/change_stamp.h"
@@ -302,6 +303,12 @@ static int import_choose_action(struct import *m, uint32_t k)
     if (seen_later(m, i.id) ? !yields_to_directory(&i, n) && !(checks && same)
                             : n->unchecked && S_ISDIR(i.mode) && (n->gone || !vacant)) {
         m->children[k] = 0; /* skip the inode, since the store's response does not apply to it */
+        texts_release(m->u, mark);
+        return 0;
+    }
+    if (!same && !n->gone && !m->what->changes &&
+        writeback_rewrite_keeps_object(m->u, &i, m->what->requested_ns, n->mtime_ns)) {
+        m->children[k] = 0; /* skip the inode, so that it does not count as confirmed */
         texts_release(m->u, mark);
         return 0;
     }

@@ -22,7 +22,9 @@
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_vacant.h"
 #include "meta/writeback/task/writeback_first.h"
+#include "meta/writeback/task/writeback_rewrite.h"
 #include "meta/writeback/writeback.h"
+#include "wire/catalog.h"
 #include "wire/meta_flags.h"
 
 /* The permissions that these open flags need. */
@@ -111,6 +113,8 @@ static int open_existing(struct run *u, struct meta_inode *i, uint32_t flags, st
         put_inode(u, i);
         layout_head(u, i, (flags & O_ACCMODE) != O_RDONLY, layout);
     }
+    if (h)
+        writeback_rewrite_note_open(u, i, h);
     if (h && handle_writes(h) && !u->logged && !h->inherited) {
         h->needs_write_lease = layout->flags & LAYOUT_SHARED;
         h->got_write_lease = !h->needs_write_lease;
@@ -140,6 +144,8 @@ int op_open(struct run *u)
     int r = read_target(u, msg->inode, &i);
     if (r == 0)
         r = check_open(u, &i, msg->flags & ~(uint32_t)O_CREAT);
+    if (r == 0 && !msg->base.next_version && !(msg->head.flags & OP_WAS_OPEN))
+        r = writeback_rewrite_check_open(u, &i, msg->flags);
     if (r == 0)
         r = read_opening(u, &i, msg->flags, &truncation, &a->layout);
     /* Never delay a reopen: without a handle, its uncommitted writes would be lost. */
@@ -224,9 +230,9 @@ int op_create(struct run *u)
     if (r == 0 && exists)
         r = check_open(u, &i, msg->flags | O_CREAT);
     if (r == 0 && exists)
-        r = read_opening(u, &i, msg->flags, &truncation, &a->layout);
+        r = writeback_rewrite_check_open(u, &i, msg->flags) ?: read_opening(u, &i, msg->flags, &truncation, &a->layout);
     if (r == 0 && !exists && msg->name.n)
-        r = writeback_check_name(u, &dir, msg->name, S_IFREG);
+        r = writeback_check_name(u, &dir, msg->name, S_IFREG) ?: writeback_rewrite_check_create(u, &dir, msg->name);
     uint64_t credit = 0;
     if (r == 0 && !exists)
         r = msg->name.n ? writeback_first_admit_name(u, &dir, msg->name) : read_credit(u, msg, &dir, &credit);
@@ -272,9 +278,11 @@ int op_close(struct run *u)
     if (!h || h->session->link.key != u->q->caller.session || h->by_inode.key != msg->inode)
         return 0;
     int r = release_finalizes(u, h) ? finalize_released(u, h) : 0;
-    if (r == 0 && !u->dry)
-        close_handle(u, h);
-    return r;
+    if (r < 0 || u->dry)
+        return r;
+    writeback_rewrite_note_close(u, h);
+    close_handle(u, h);
+    return 0;
 }
 
 /* --- handles of an earlier leader --------------------------------------------------------------------------------- */

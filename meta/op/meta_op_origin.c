@@ -11,6 +11,7 @@
 #include "meta/meta_replica.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_forget.h"
+#include "meta/writeback/task/writeback_rewrite.h"
 #include "meta/writeback/writeback.h"
 #include "meta/writeback/writeback_item.h"
 #include "wire/meta_flags.h"
@@ -39,7 +40,8 @@ static int may_be_moving(struct run *u, const struct meta_inode *i)
         return r == -CV_BAD_FORMAT ? 1 : r;
     if (row.step != WRITEBACK_UPLOAD || !row.conflict)
         return 1;
-    const bool only_writes = row.in_ledger && row.step_entry && !row.step_moves;
+    const bool has_new_content = i->flags & INODE_DIRTY && row.saved_stamp != writeback_stamp(i);
+    const bool only_writes = row.in_ledger ? row.step_entry && !row.step_moves : has_new_content;
     return !only_writes && !writeback_source_is_gone(CV_SYNC_CONFLICT, row.message);
 }
 
@@ -92,8 +94,10 @@ int op_origin(struct run *u)
 {
     struct meta_inode i;
     int r = read_inode(u, u->q->message.origin.inode, &i);
-    if (r == 0 && !S_ISDIR(i.mode)) /* count this as a use, since a worker is about to cache the file */
+    if (r == 0 && !S_ISDIR(i.mode)) { /* count this as a use, since a worker is about to cache the file */
         forget_note_use(u, &i);
+        writeback_rewrite_note_fetch(u, &i);
+    }
     return r < 0 ? r : find_origin(u, &i, true, &u->q->response.origin);
 }
 

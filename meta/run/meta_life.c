@@ -150,6 +150,8 @@ int meta_new(const struct meta_options *o, const struct meta_base *base, struct 
     if (r == 0)
         r = fresh_init(&m->conflicts, CONFLICT_SLOTS);
     if (r == 0)
+        r = fresh_init(&m->opened, m->options.fresh_slots);
+    if (r == 0)
         r = load(m, base);
     if (r == 0 && !(m->delta = delta_new(m->state.applied)))
         r = -ENOMEM;
@@ -182,6 +184,7 @@ struct meta *meta_free(struct meta *m)
     fresh_fini(&m->guessed);
     fresh_fini(&m->took);
     fresh_fini(&m->conflicts);
+    fresh_fini(&m->opened);
     used_fini(&m->forgetting.used);
     used_fini(&m->forgetting.shown);
     mounted_fini(&m->forgetting.mounted);

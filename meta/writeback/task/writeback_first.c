@@ -25,6 +25,7 @@
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_vacant.h"
 #include "meta/writeback/task/writeback_first.h"
+#include "meta/writeback/task/writeback_rewrite.h"
 #include "meta/writeback/task/writeback_task.h"
 
 #define INTENT_NS    (10000 * WRITEBACK_MS) /* an intent lasts this long without renewal, which outlasts a failover */
@@ -409,6 +410,8 @@ int writeback_first_rename(struct run *u, struct meta_inode *i, const struct met
         r = read_item(&c, heading, &c.items[2]);
     if (r == 0 && c.leaving)
         r = read_item(&c, replaced->id, c.leaving);
+    if (r == 0 && !exclusive && S_ISREG(i->mode) && !writeback_has_intent(i) && !c.rival && !c.locked)
+        r = writeback_rewrite_check_rename(u, dir, name, replaced);
     return r < 0 ? r : change_names(&c, i, replaced);
 }
 

@@ -58,13 +58,11 @@ static int unblock(struct run *u, uint64_t inode, bool put)
     return r;
 }
 
-/* May the store have names in the directory that the cache lacks? Then it is listed again before its names are queued. */
+/* May the store have other objects in the directory than the cache? Then it is listed again before its names are queued. */
 static bool may_have_new_names(const struct run *u, const struct meta_inode *i)
 {
-    const uint64_t allowed_ns = max_staleness_ns(u, i->attachment);
     return S_ISDIR(i->mode) && !i->writeback_due_ns && !(i->flags & INODE_LISTING_UNKNOWN) && i->ufs_at.n &&
-           writeback_goes_first(u, i->attachment) && allowed_ns != UINT64_MAX && u->q->as_of_ns &&
-           !judge_names(u, i->id, 0, allowed_ns).fresh;
+           writeback_goes_first(u, i->attachment) && max_staleness_ns(u, i->attachment) != UINT64_MAX && u->q->as_of_ns;
 }
 
 static int queue_child(struct run *u, struct meta_inode *dir, uint64_t child, bool put)

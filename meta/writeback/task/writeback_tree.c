@@ -4,6 +4,7 @@
  * directory reserves its old key until that key is deleted. So the first few reservations below the old key are enough
  * to tell, however large the directory is. Nothing here changes a row.
  */
+#include "meta/meta_staleness.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/task/writeback_task.h"
 
@@ -64,6 +65,16 @@ static int visit_lagging(void *arg, uint64_t inode)
     return walk_stops(l, r);
 }
 
+/* Lists the directory once during the call, so that the rename moves the objects that the store has now. */
+static int require_current_listing(struct run *u, const struct meta_inode *i)
+{
+    const uint64_t began_ns = u->q->as_of_ns - min(u->q->as_of_ns, meta_request_age_ns(u->q));
+    const bool is_current =
+        fresh_at(&u->m->listed, i->id) >= began_ns || max_staleness_ns(u, i->attachment) == UINT64_MAX;
+    const int r = is_current ? require_listing(u, i, true) : require_comparison(u, i, false);
+    return r == -ENOENT ? 0 : r;
+}
+
 int writeback_tree_read(const struct writeback_item *directory, struct writeback_tree *ret)
 {
     struct run *u = directory->u;
@@ -76,7 +87,7 @@ int writeback_tree_read(const struct writeback_item *directory, struct writeback
     ret->lags = i->entries && counters.spreading; /* the directory's names may not all be queued yet */
     if ((moving && ret->lags) || !directory->path.n)
         return 0;
-    int r = moving ? 0 : require_listing(u, i, true);
+    int r = moving ? 0 : require_current_listing(u, i);
     if (r == 0)
         r = writeback_each_below(u, i->attachment, KEYSPACE_BELOW, directory->path,
                                  moving ? visit_lagging : visit_intent, &l);

@@ -25,6 +25,7 @@ load ../writeback
 assert open("s3.data/data/synced").read() == "x"'
 
     echo theirs | s3_put data e/b -
+    cmp large m/e/b
     run -1 cp large m/e/b
     has "Stale file handle"
     [ "$(s3_get data e/b)" = theirs ]
@@ -170,6 +171,59 @@ health_has() {
     c fsck
 }
 
+@test "a rewrite of an object that another program has changed succeeds, as on a disk" {
+    s3_start data
+    for key in listed fetched cached renamed appended deleted put; do echo first | s3_put data $key -; done
+    attach --rw --param max_staleness=1h
+    ls -l m
+    cat m/fetched m/cached m/cached m/appended
+    echo first >m/written
+    echo ours | tee ours >m/draft
+    # A read long before the change, or before the write, does not make them one update.
+    read_at=$(date +%s)
+    until_ok 20 eval '(($(date +%s) > read_at + 3))'
+    for key in listed fetched cached written renamed appended put new new-renamed new-put; do echo theirs | s3_put data $key -; done
+    echo theirs | s3_put data locked -
+    rm s3.data/data/deleted
+    for key in listed fetched cached written deleted new; do echo ours >m/$key; done
+    mv m/draft m/renamed
+    cp ours m/draft
+    python3 -c 'import os; os.rename("m/draft", "m/new-renamed")'
+    for key in put new-put; do c fs put ours :/s/$key; done
+    for key in listed fetched cached written deleted new renamed new-renamed put new-put; do s3_get data $key | cmp - ours; done
+    cat m/appended
+    echo ours >>m/appended
+    [ "$(s3_get data appended | xargs)" = "theirs ours" ]
+    run -1 bash -c 'set -C; echo ours >m/locked'
+    [ "$(cat m/locked)" = theirs ]
+    count_is blocked 0
+}
+
+@test "a write after a read of outdated content conflicts, and so does one during a read" {
+    s3_start data
+    keys=(emptied changed renamed)
+    for key in "${keys[@]}" raced; do echo first | s3_put data $key -; done
+    attach --rw --param max_staleness=1h
+    echo ours | tee ours >m/draft
+    for key in "${keys[@]}"; do
+        cat m/$key
+        echo theirs | s3_put data $key -
+        [ "$(cat m/$key)" = first ]
+    done
+    read_at=$(date +%s)
+    until_ok 20 eval '(($(date +%s) > read_at + 3))'
+    run -1 cp ours m/emptied
+    has "Stale file handle"
+    run -1 dd if=ours of=m/changed conv=notrunc
+    has "Stale file handle"
+    run -1 mv m/draft m/renamed
+    exec 5<m/raced
+    echo theirs | s3_put data raced -
+    run -1 cp ours m/raced
+    exec 5<&-
+    for key in "${keys[@]}" raced; do [ "$(s3_get data $key)" = theirs ]; done
+}
+
 @test "a file that was open for long can be renamed after its conflict, and no listing takes its name before" {
     s3_start data
     for key in early late; do echo first | s3_put data $key -; done
@@ -216,10 +270,7 @@ health_has() {
     s3_proxy --method PUT --path contested --count 1000 --reset
     s3_params=("${s3_params[@]:2}" --param endpoint="$s3_proxy_endpoint")
     attach --rw --param max_staleness=1h
-    cp m/contested m/other
-    echo theirs | s3_put data contested -
-    run -1 cp m/other m/contested
-    has "Stale file handle"
+    lose_race contested
 }
 
 @test "a close does not wait for another host that goes on writing" {

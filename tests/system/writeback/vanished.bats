@@ -128,3 +128,32 @@ overwrite_fails_in_a_directory() { # OPTION...
     saved
     keys_are ""
 }
+
+@test "with --rw and last-wins, close reports at once that the object of a partly cached file was replaced" {
+    up
+    set_master block_bytes 2MiB
+    s3_start data
+    head -c 5M /dev/urandom | s3_put data f -
+    attach --rw --conflict last-wins
+    run -1 python3 -c 'import os, subprocess, sys
+f = os.open("m/f", os.O_WRONLY)
+os.write(f, b"ours"); os.fsync(f)
+subprocess.run([sys.argv[1], "put", "data", "f", "-"], input=b"theirs", check=True)
+os.close(f)' "$CV_ROOT/tests/s3/s3-client"
+    has "Stale file handle"
+    errors_are :/s/f
+    [ "$(s3_get data f)" = theirs ]
+}
+
+@test "with --rw, the rename of a directory moves the objects that the bucket has now" {
+    s3_start data
+    for key in d/{,below/}{deleted,replaced}; do echo first | s3_put data "$key" -; done
+    attach --rw --param max_staleness=1h
+    ls -lR m
+    for key in d/{,below/}deleted; do s3_delete data "$key"; done
+    for key in d/{,below/}{new,replaced}; do echo theirs | s3_put data "$key" -; done
+    mv m/d m/e
+    keys_are "e/below/new e/below/replaced e/new e/replaced"
+    [ "$(cat m/e/{,below/}* 2>/dev/null | xargs)" = "theirs theirs theirs theirs" ]
+    c fsck
+}

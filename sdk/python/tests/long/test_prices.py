@@ -131,14 +131,14 @@ def test_scattered_files_of_a_large_directory(bucket, cluster, gateway, price): 
 # The attachment's mode, what exists before, the program, and the most requests for each of its 10 files, appends or parts.
 # The bucket has no ACLs. One that has them gets one more request for each change of an object.
 WRITERS = {
-    "append": ("--rw", "open('log', 'w').write('start')", "for n in range(10):\n    with open('log', 'a') as f:\n        f.write('x')", 3),
+    "append": ("--rw", "open('log', 'w').write('start')", "for n in range(10):\n    with open('log', 'a') as f:\n        f.write('x')", 4),
     "unzip": ("--rw", """import zipfile
 with zipfile.ZipFile(TMP + '/a.zip', 'w') as archive:
     for n in range(10):
         archive.writestr(zipfile.ZipInfo(str(n), (2020, 1, 1, 0, 0, 0)), os.urandom(100000))""",
-              "subprocess.run(['unzip', '-q', TMP + '/a.zip'], check=True)", 4),
+              "subprocess.run(['unzip', '-q', TMP + '/a.zip'], check=True)", 5),
     "Zarr": ("--rw", "import zarr; zarr.create_array('z', shape=100000, chunks=10000, dtype='f8'); os.mkdir('z/c')",
-             "import numpy, zarr; zarr.open_array('z')[:] = numpy.random.default_rng(1).random(100000)", 6.5),
+             "import numpy, zarr; zarr.open_array('z')[:] = numpy.random.default_rng(1).random(100000)", 8.5),
     "idle chown": ("--mode=fs", "for n in range(10):\n    open(str(n), 'wb').write(bytes(100000))",
                    "subprocess.run(f'chown -R {os.getuid()}:{os.getgid()} * && chmod -R u+r *', shell=True, check=True)", 0),
     "preallocated download": ("--mode=fs", "", """fd = os.open('download', os.O_RDWR | os.O_CREAT, 0o644)
