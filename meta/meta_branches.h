@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The branches that the planners of write-back can take: `rw` with --rw, and `ledger` in mode fs. A master counts them
- * in the metric writeback_branches. tests/stress/thresholds.bats demands that it reaches every row.
+ * in the metric writeback_branches. tests/system/writeback/thresholds.bats reads them.
  */
 #pragma once
 
