@@ -18,13 +18,16 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/log.h"
 #include "client/lock/client_locks.h"
 #include "client/rpc/client_query.h"
+#include "lock/lock_sqlite.h"
 
 /* A waiting request retries after this time even without a wake-up, since the waiter before it may have died. */
 #define PATIENCE_MS 3000
 #define LATER_MS    50   /* the longest pause after LOCK_LATER */
 #define CONFIRM_MS  5000 /* if a lock's holder does not confirm it within this time, the lock counts as held */
+#define INDEX_MS    2000 /* how long SQLite waits for a database in WAL mode that another mount uses */
 
 enum request_state { BEHIND, PUBLISHING, UNREPORTED, REQUESTING, SLEEPING };
 
@@ -152,6 +155,26 @@ static void sleep_for(struct request *r, uint64_t ms)
     resume_at(r, r->woken || !r->q ? 0 : clock_ns() + ms * NS_PER_MS);
 }
 
+/* Returns whether SQLite has tested for other users of a database's index, and another mount is one. */
+static bool is_index_elsewhere(const struct request *r, const struct msg_lock_response *a)
+{
+    return r->message.action == LOCK_TEST && a->outcome == LOCK_REFUSED && a->session != r->locks->cv->session &&
+           lock_sqlite_joins_index(&r->locks->self->account, &r->message.lock);
+}
+
+/* Repeats such a test for a moment, so that short connections take turns. Then it fails, and SQLite reports a disk I/O
+ * error at once. After a mere refusal, SQLite would retry for ten seconds in each statement. */
+static void await_index(struct request *r)
+{
+    if (clock_ns() < r->deadline_ns - r->timeout_ns + INDEX_MS * NS_PER_MS)
+        return sleep_for(r, LATER_MS);
+    log_warn(0,
+             "process %u cannot use an SQLite database in WAL mode while another mount has it open; "
+             "see: cv fs locks DATABASE-shm; to share it: pragma journal_mode=delete",
+             r->message.lock.pid);
+    finish(r, -ENOLCK);
+}
+
 static void apply_outcome(struct request *r, const struct msg_lock_response *a)
 {
     uint8_t action = r->message.action;
@@ -171,6 +194,8 @@ static void apply_outcome(struct request *r, const struct msg_lock_response *a)
         r->message.question = a->question;
         r->pause_ms = min(r->pause_ms + r->pause_ms / 2 + 1, (uint32_t)LATER_MS);
         sleep_for(r, r->pause_ms);
+    } else if (is_index_elsewhere(r, a)) {
+        await_index(r);
     } else if (action == LOCK_TEST && a->outcome != LOCK_LATER && r->q) {
         tested(r, a);
     } else {

@@ -7,8 +7,16 @@
 #include <stdlib.h>
 
 #include "base/bound.h"
+#include "lock/lock_sqlite.h"
 
 #define RIVALS_MAX 16 /* the most woken requests that a waiting one is checked against; with more, too many may wake */
+
+/* Returns a holder that keeps the session from taking l, and its lock in *ret. Returns NULL if there is none. */
+static const struct lock_holder *blocker_of(const struct locks *t, const struct locker *k, const struct rec_lock *l,
+                                            struct rec_lock *ret)
+{
+    return lock_sqlite_blocker(&t->table, &k->account, l, ret) ?: lock_table_blocker(&t->table, &k->account, l, ret);
+}
 
 /* ---- waiting ---- */
 
@@ -105,8 +113,7 @@ static void queue_advance(struct locks *t, uint64_t inode)
     struct rec_lock other;
     list_for_each (e, &queue->waiters) {
         struct lock_waiter *w = list_entry(e, struct lock_waiter, of_queue);
-        if (w->woken || rivals_find(&rivals, &w->lock) ||
-            lock_table_blocker(&t->table, &w->locker->account, &w->lock, &other))
+        if (w->woken || rivals_find(&rivals, &w->lock) || blocker_of(t, w->locker, &w->lock, &other))
             continue;
         w->woken = ++w->locker->wakes;
         rivals_add(&rivals, w);
@@ -178,7 +185,7 @@ static int acquire(struct locks *t, struct locker *k, const struct msg_lock *msg
                    struct msg_lock_response *ret)
 {
     const struct rec_lock *l = &msg->lock;
-    const struct lock_holder *blocker = lock_table_blocker(&t->table, &k->account, l, &ret->other);
+    const struct lock_holder *blocker = blocker_of(t, k, l, &ret->other);
     ret->outcome = blocker ? LOCK_REFUSED : t->unreported ? LOCK_LATER : LOCK_DONE;
     ret->session = blocker ? locker_of(blocker)->link.key : 0;
     ret->question = msg->question;

@@ -146,3 +146,49 @@ END
     signal_mount CONT "${started[a]}"
     until_ok 10 grep -q locked next.log
 }
+
+@test "an SQLite database in WAL mode belongs to one host at a time, and other locks of that byte stay shared" {
+    up
+    host a
+    host b
+    cat >client.py <<'END'
+import fcntl, os, sqlite3, sys
+for line in sys.stdin:
+    try:
+        if line == "open\n":
+            db = sqlite3.connect("db", isolation_level=None, timeout=30)
+        elif line == "close\n":
+            db.close()
+        elif line == "lock\n":
+            fcntl.lockf(os.open("plain", os.O_RDWR | os.O_CREAT), fcntl.LOCK_SH | fcntl.LOCK_NB, 1, 128)
+        else:
+            db.execute(line).fetchall()
+        print("ok", flush=True)
+    except (sqlite3.Error, OSError) as error:
+        print(error, flush=True)
+END
+    python3 - "$CLUSTER" <<'END'
+import os, sqlite3, subprocess, sys
+def client(host):
+    return subprocess.Popen([sys.executable, os.path.abspath("client.py")], cwd=f"{sys.argv[1]}/{host}",
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
+def send(to, line): print(line, file=to.stdin)
+def succeeds(to): assert (answer := to.stdout.readline()) == "ok\n", answer
+def do(to, *lines):
+    for line in lines:
+        send(to, line)
+        succeeds(to)
+first, second, far = client("a"), client("a"), client("b")
+do(first, "lock", "open", "pragma journal_mode=wal", "create table t(n)", "insert into t values(1)")
+do(second, "open", "insert into t values(2)")
+do(far, "lock", "open")
+send(far, "insert into t values(3)")
+assert (answer := far.stdout.readline()) == "disk I/O error\n", f"WRONG: {answer}"
+do(first, "insert into t values(4)", "close")
+do(second, "close")
+do(far, "insert into t values(3)")
+do(far, "close")
+assert sqlite3.connect(f"{sys.argv[1]}/a/db").execute("select count(*), sum(n) from t").fetchall() == [(4, 10)]
+END
+    grep -q "WAL mode" b.log
+}
