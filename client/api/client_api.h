@@ -15,6 +15,7 @@
  *      client_ticket.c     opens without the master            client_small.c   small files in memory
  *      client_delegation.c delegated directories: delegation/delegation.h
  *      client_submit.c     requests by inode
+ *      client_replace.c    the sync before a rename replaces a file
  *      client_resume.c     continuing a session                client_repeat.c  changes of the predecessor
  *      client_replay.c     provisional changes for a new leader
  *      client_notices.c    what other sessions change          client_learn.c   caching responses
@@ -43,6 +44,17 @@ void client_resume_note_session(struct curvine *cv);
 /* Handles a request that the mount's previous daemon had completed, and that the kernel repeats. call->record has the
  * saved result, so the call is changed to fetch only the attributes that the record lacks. Any thread. */
 void client_repeat(struct client_call *call);
+
+/* How client_replace.c runs its own requests: with client_submit() and client_cancel_here(). */
+struct client_submitter {
+    void (*submit)(struct curvine *cv, struct curvine_request *q, uint32_t head_flags);
+    int (*cancel)(void *request);
+};
+
+/* client_replace.c, on the loop. Syncs the file of a RENAME that has got RENAME_SYNC_FIRST, and then sends that again.
+ * Returns CLIENT_CALL_HELD. Errors: -ENOMEM, -CV_CANCELLED. */
+int client_replace_begin(struct client_call *call, struct client_submitter submitter);
+void client_replace_cancel(struct client_replacement *p);
 
 /* client_replay.c, on the loop. */
 void client_replay(struct curvine *cv);        /* call when the leader may have changed */

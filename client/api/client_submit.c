@@ -15,6 +15,7 @@
 #include "client/lock/client_locks.h"
 #include "client/rpc/client_query.h"
 #include "client/session/client_resume.h"
+#include "wire/rename.h"
 
 static bool opens(const struct curvine_request *q)
 {
@@ -41,6 +42,8 @@ static bool may_free(const struct curvine_request *q)
 static int take_response(struct client_call *call, int result, const struct rpc_frame *f)
 {
     struct curvine_request *q = call->request;
+    if (result == -RENAME_SYNC_FIRST && q->op == CURVINE_RENAME)
+        return client_replace_begin(call, (struct client_submitter){client_submit, client_cancel_here});
     if (result == -ENOENT && q->op == CURVINE_LOOKUP)
         take_absent(call, f);
     if (result == 0 && q->op == CURVINE_FSYNC)
@@ -135,6 +138,7 @@ static int encode(struct client_call *call, const struct curvine_request *q, uin
                                   ? client_head_of(q->caller, groups)
                                   : (struct rec_op_head){.uid = geteuid(), .gid = getegid(), .pid = call->cv->pid};
     head.flags = call->cv->head_flags | head_flags | OP_PATIENT | OP_FINALIZES;
+    head.flags |= q->op == CURVINE_RENAME ? OP_UNSYNCED : 0;
     const uint64_t began_ms = call->began_ns / NS_PER_MS;
     if (job.fresh_ms && began_ms > job.fresh_ms + 1) /* rounded down */
         head.job_ms = (uint32_t)min(began_ms - job.fresh_ms - 1, (uint64_t)UINT32_MAX);
@@ -279,6 +283,8 @@ int client_cancel_here(void *request)
         return 0;
     if (is_content(q))
         client_io_cancel(io_of(q));
+    else if (q->op == CURVINE_RENAME && call->replacement)
+        client_replace_cancel(call->replacement);
     else if (rpc_call_busy(&call->lead.rpc))
         rpc_client_cancel(&call->lead.rpc);
     else if (!list_empty(&call->lead.link))

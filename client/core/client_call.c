@@ -166,6 +166,8 @@ void client_call_on_response(struct client_call *call, int result, const struct 
         result = call->on_response(call, result, f);
     else if (result == 0)
         result = buf_append(call->response, f->body, f->header.body_len);
+    if (result == CLIENT_CALL_HELD)
+        return;
     if (result != CLIENT_CALL_AGAIN)
         return client_call_finish(call, result);
     if (call->cv->state == CLIENT_CLOSING)

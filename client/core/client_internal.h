@@ -70,7 +70,8 @@ struct client_slot {
     uint32_t next_free;
 };
 
-#define CLIENT_CALL_AGAIN INT32_MAX /* returned by client_call.on_response: resend the message */
+#define CLIENT_CALL_AGAIN INT32_MAX       /* returned by client_call.on_response: resend the message */
+#define CLIENT_CALL_HELD  (INT32_MAX - 1) /* the same: another part has taken the call, and will resend or end it */
 
 /* The library's state of a request to the master. It lives in curvine_request.reserved. */
 struct client_call {
@@ -95,7 +96,10 @@ struct client_call {
     uint64_t groups;         /* a hash of the caller's supplementary groups */
     struct lease_mark lease; /* the lease that came with the response */
     int result;              /* an error with which the call ends before anything is sent */
-    struct buf *response;    /* client_query: where the response's body goes */
+    union {
+        struct buf *response;                   /* client_query: where the response's body goes */
+        struct client_replacement *replacement; /* RENAME: the sync for which it waits; may be NULL */
+    };
     int (*on_response)(struct client_call *call, int result, const struct rpc_frame *f); /* decodes the response */
     void (*ending)(struct client_call *call); /* runs before done; may be NULL */
     struct resume_change *record; /* the call's progress, for the daemon that takes over the session; may be NULL */

@@ -13,6 +13,7 @@
 #include "attachment/attachment_key.h"
 #include "client/delegation/delegation_internal.h"
 #include "wire/objects.h"
+#include "wire/rename.h"
 
 #define PAGE_ENTRIES   1024u
 #define PAGE_BYTES     (256u << 10)
@@ -319,6 +320,8 @@ int delegation_op_rename(struct delegation_run *u, const struct msg_rename *m)
         return -EEXIST;
     if (!may_move(u, moved, to) || (other && other->node == moved) || !admit_key(to, m->new_name, moved))
         return DELEGATION_CANNOT;
+    if (other && m->head.flags & OP_UNSYNCED && (moved->block_count || moved->writing))
+        return -RENAME_SYNC_FIRST;
     if (other && (r = prepare_removal(u, other->node, S_ISDIR(moved->attr.mode))))
         return r;
     struct delegation_name *e = delegation_name_new(u->o, m->new_name);

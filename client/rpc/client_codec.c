@@ -228,6 +228,12 @@ void client_head_add_flags(struct buf *body, uint32_t flags)
     put_le32(at, get_le32(at) | flags);
 }
 
+void client_head_clear_flags(struct buf *body, uint32_t flags)
+{
+    uint8_t *at = head_flags_in(body);
+    put_le32(at, get_le32(at) & ~flags);
+}
+
 struct curvine_attr client_attr_of(const struct rec_attr *a)
 {
     struct curvine_attr attr;

@@ -30,5 +30,6 @@ void client_head_patch(struct buf *body, uint64_t session, uint32_t slot, uint64
 /* Stores the request's age in an encoded op_head. Only a head with OP_PATIENT gets an age. */
 void client_head_set_age(struct buf *body, uint64_t age_ns);
 void client_head_add_flags(struct buf *body, uint32_t flags);
+void client_head_clear_flags(struct buf *body, uint32_t flags);
 
 struct curvine_attr client_attr_of(const struct rec_attr *a);

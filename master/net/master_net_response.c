@@ -23,6 +23,7 @@
 #include "master/writeback/master_describe.h"
 #include "master/writeback/master_writeback.h"
 #include "wire/catalog.h"
+#include "wire/rename.h"
 
 #define LEADER_WAIT_MS 100 /* the longest delay of the response to a query for the leader */
 #define CALLS_MS       10  /* interval between checks of the responses that wait for lease holders */
@@ -81,7 +82,8 @@ void net_schedule(struct net_request *q)
 void master_net_count(struct master_net *n, enum master_op op, uint64_t received_ns, int error, uint64_t now)
 {
     struct master_metrics *m = n->metrics;
-    if (!m || error == -CV_STORE_FIRST || error == -CV_STORE_WORKS) /* the operation has not ended */
+    const bool goes_on = error == -CV_STORE_FIRST || error == -CV_STORE_WORKS || error == -RENAME_SYNC_FIRST;
+    if (!m || goes_on)
         return;
     histogram_add(&m->op_ns[op], now - received_ns);
     if (error)

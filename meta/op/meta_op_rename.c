@@ -15,6 +15,7 @@
 #include "meta/step/meta_trash.h"
 #include "meta/writeback/task/writeback_first.h"
 #include "wire/meta_flags.h"
+#include "wire/rename.h"
 
 enum { NOREPLACE = 1, EXCHANGE = 2, WHITEOUT = 4 };
 
@@ -178,6 +179,20 @@ static int check_keys(struct rename *n)
     return r == 0 && n->exchange ? writeback_check_move(n->u, &n->other, &n->parent, n->msg->name) : r;
 }
 
+/* Has the client sync a file that replaces another, if a power cut could still lose its data (wire/rename.h). The
+ * journals have inline content, and the bucket has a saved file. A logged or replayed rename has happened already. */
+static int check_synced(const struct rename *n)
+{
+    const struct run *u = n->u;
+    const struct meta_inode *i = &n->moved;
+    if (!(n->msg->head.flags & OP_UNSYNCED) || !n->has_other || n->exchange || !S_ISREG(i->mode) ||
+        was_acknowledged(u) || writeback_goes_first(u, i->attachment))
+        return 0;
+    const bool is_saved = writeback_is_on(u, i->attachment) && !(i->flags & INODE_DIRTY);
+    const bool is_being_written = handle_of(&u->m->sessions, i->id, u->q->caller.session, true);
+    return is_being_written || (i->flags & INODE_HAS_EXTENTS && !is_saved) ? -RENAME_SYNC_FIRST : 0;
+}
+
 static int clear_vacant(struct rename *n)
 {
     const int r = vacant_revive(n->u, &n->parent) ?: vacant_clear_name(n->u, n->new_parent, n->msg->new_name);
@@ -305,7 +320,7 @@ int op_rename(struct run *u)
     if (!same && r == 0)
         r = check_staging(&n);
     if (!same && r == 0)
-        r = check_quotas(&n) ?: check_keys(&n);
+        r = check_quotas(&n) ?: check_keys(&n) ?: check_synced(&n);
     if (!same && r == 0)
         r = clear_vacant(&n) ?: pin_origins(&n);
     if (!same && r == 0 && n.new_parent != &n.parent)

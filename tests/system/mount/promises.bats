@@ -54,6 +54,35 @@ PY
     done
 }
 
+@test "a file is on disk before it replaces another, and other renames sync nothing" {
+    local before directory at=:/${W##*/}
+    replaces() { # COMMAND...
+        before=$(synced)
+        "$@"
+        [ "$(synced)" -gt "$before" ]
+    }
+    mkdir own
+    for directory in own .; do
+        head -c 20K /dev/zero >$directory/new
+        before=$(synced)
+        mv $directory/new $directory/f
+        echo small >$directory/new
+        mv $directory/new $directory/f
+        [ "$(synced)" = "$before" ]
+
+        head -c 20K /dev/zero >$directory/new
+        replaces mv $directory/new $directory/f
+        replaces python3 -c 'import os, sys
+os.chdir(sys.argv[1])
+os.write(os.open("new", os.O_WRONLY | os.O_CREAT, 0o200), bytes(30000))
+os.rename("new", "f")' $directory
+        [ "$(stat -c %s $directory/f)" = 30000 ]
+    done
+    head -c 40K /dev/zero >new
+    replaces cv --dir "$CLUSTER" fs mv "$at/new" "$at/f"
+    [ "$(stat -c %s f)" = 40960 ]
+}
+
 @test "asynchronous synchronous writes are on disk when they are done" {
     needs fio
     local engine before
