@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Emulates a hard link by a copy. An object has only one key. So in an attachment that writes back, a link publishes a
- * copy if the name is absent. That is enough for programs that commit by link and unlink.
+ * copy if the name is absent. That is enough for programs that commit by link and unlink. A change in place
+ * would reach only one of the two files. So the master refuses to open them for writing (meta_link_copies.h), and we
+ * refuse writes through the descriptors that were open before.
  *
  *      stat --> open --> create without a name --> read and write --> sync --> publish --> close both
  */
@@ -43,8 +45,22 @@ static void finish(struct path_call *p, int result)
     close_next(p, 0);
 }
 
+/* Sets whether the source's open files refuse writes: for now, or for good. */
+static void mark_open_files(const struct path_call *p, bool is_being_linked, bool is_linked)
+{
+    const struct client_inode *in = client_inode_find(p->cv, p->inode2);
+    if (!in)
+        return;
+    list_for_each (e, &in->open_files) {
+        struct curvine_file *f = list_entry(e, struct curvine_file, link);
+        f->is_being_linked = is_being_linked;
+        f->is_linked |= is_linked;
+    }
+}
+
 static void on_published(struct path_call *p, int result)
 {
+    mark_open_files(p, false, result == 0);
     p->request->attr = p->step.attr;
     p->request->parent = p->step.parent;
     p->request->lease_ms = 0; /* the attributes get no lease, because closing the files takes time */
@@ -60,7 +76,10 @@ static void on_synced(struct path_call *p, int result)
                                             .flags = CURVINE_IF_ABSENT,
                                             .mode = PUBLISH_LIKE,
                                             .offset = p->inode2};
-    result < 0 ? finish(p, result) : path_step(p, &publish, on_published);
+    if (result < 0 || curvine_file_size(p->copy->from) != p->copy->size)
+        return finish(p, result < 0 ? result : -CV_FILE_CHANGED);
+    mark_open_files(p, true, false);
+    path_step(p, &publish, on_published);
 }
 
 static void copy_next(struct path_call *p, int written);

@@ -120,6 +120,9 @@ static void on_io(struct loop_job *job)
     loop_timer_start(io->cv->loop, &io->timer, io->deadline_ns);
     if (f->append_only && overwrites(io->request))
         return client_io_finish(io, -EPERM);
+    if ((f->is_being_linked || f->is_linked) &&
+        (io->request->op == CURVINE_WRITE || io->request->op == CURVINE_ALLOCATE))
+        return client_io_finish(io, -EMLINK);
     if (f->writes_lost && uses_content(io->request))
         return client_io_finish(io, -CV_DAEMON_CRASHED);
     if (writes_without_lock(io->request))

@@ -219,8 +219,10 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
         return;
     case -CV_STORE_WORKS:
     case -CV_STORE_FIRST: wait_for_store(call, result == -CV_STORE_WORKS); return;
+    case -ETXTBSY:         /* a link waits for writers to close */
     case -CV_FILE_CHANGED: /* an open waits for writers to yield */
-        if (call->yields++ == YIELD_TRIES)
+        if ((result == -ETXTBSY && lead->type != MSG_link) || lead->type == MSG_publish ||
+            call->yields++ == YIELD_TRIES)
             return client_call_on_response(call, result, f);
         pause_call(call);
         return;

@@ -272,8 +272,10 @@ struct curvine_file {
     /* The state of the handle (client_reopen.c). stale: it has yet to be reported to the leader. reopening: that
      * request is in flight. refused: the file needs a new handle. recalled: the file counts in notices.recalled. */
     bool stale, reopening, refused, recalled;
-    bool locked, lock_lost;   /* a lock was taken through this file; that lock ended with the session */
-    bool append_only;         /* the inode was append-only at the open */
+    bool locked, lock_lost; /* a lock was taken through this file; that lock ended with the session */
+    bool append_only;       /* the inode was append-only at the open */
+    /* A link is copying the file, or has copied it, since this open. Writes would not reach the copy, so they fail. */
+    bool is_being_linked, is_linked;
     bool released;            /* the file's RELEASE has begun */
     bool closing;             /* the handle is being closed: the file is not reopened, and may be freed at any time */
     bool closes_later;        /* RELEASE does not wait until the master has closed its handle */

@@ -6,6 +6,7 @@
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_date.h"
+#include "meta/step/meta_link_copies.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_vacant.h"
 #include "meta/writeback/writeback.h"
@@ -263,7 +264,7 @@ int op_setattr(struct run *u)
         return -EINVAL;
     int r = read_target(u, msg->inode, &i);
     if (r == 0 && v & SETATTR_SIZE)
-        r = check_size(u, msg, &i);
+        r = check_size(u, msg, &i) ?: link_copies_check_change(u, &i);
     if (r == 0)
         r = check_protection(u, msg, &i);
     if (r == 0)

@@ -8,6 +8,7 @@
 #include "meta/lease/meta_delegation.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_date.h"
+#include "meta/step/meta_link_copies.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_vacant.h"
 #include "meta/writeback/task/writeback_first.h"
@@ -265,7 +266,7 @@ int op_link(struct run *u)
         return -ENOENT;
     /* Refuse a hard link, since an object has one key. The client publishes a copy instead. */
     if (i.nlink && writeback_is_on(u, i.attachment))
-        return -EPERM;
+        return link_copies_check_source(u, &i, &dir, msg->name) ?: -EPERM;
     if (i.nlink >= META_NLINK_MAX)
         return -EMLINK;
     if ((r = quota_check_link(u, &i, &dir)) < 0 || (r = quota_check_credit(u, &i, NULL)) < 0)

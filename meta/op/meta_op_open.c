@@ -19,6 +19,7 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_provisional.h"
 #include "meta/step/meta_eviction.h"
+#include "meta/step/meta_link_copies.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_vacant.h"
 #include "meta/writeback/task/writeback_first.h"
@@ -56,6 +57,12 @@ static int check_open(const struct run *u, const struct meta_inode *i, uint32_t 
     int r = may(c, i, mask);
     bool overwrites = mask & MAY_WRITE && (flags & (O_APPEND | O_TRUNC)) != O_APPEND;
     return r == 0 && overwrites && i->flags & INODE_APPEND ? -EPERM : r;
+}
+
+/* Refuses an open that could change only one copy of a linked file. */
+static int check_links(struct run *u, const struct meta_inode *i, uint32_t flags)
+{
+    return flags & (O_ACCMODE | O_TRUNC) && !was_acknowledged(u) ? link_copies_check_change(u, i) : 0;
 }
 
 /* Read the rows for an open: those to truncate with O_TRUNC, and otherwise the layout. */
@@ -145,7 +152,7 @@ int op_open(struct run *u)
     if (r == 0)
         r = check_open(u, &i, msg->flags & ~(uint32_t)O_CREAT);
     if (r == 0 && !msg->base.next_version && !(msg->head.flags & OP_WAS_OPEN))
-        r = writeback_rewrite_check_open(u, &i, msg->flags);
+        r = check_links(u, &i, msg->flags) ?: writeback_rewrite_check_open(u, &i, msg->flags);
     if (r == 0)
         r = read_opening(u, &i, msg->flags, &truncation, &a->layout);
     /* Never delay a reopen: without a handle, its uncommitted writes would be lost. */
@@ -228,7 +235,7 @@ int op_create(struct run *u)
     if (exists)
         r = read_old_name(u, &dir, msg->name, &i);
     if (r == 0 && exists)
-        r = check_open(u, &i, msg->flags | O_CREAT);
+        r = check_open(u, &i, msg->flags | O_CREAT) ?: check_links(u, &i, msg->flags);
     if (r == 0 && exists)
         r = writeback_rewrite_check_open(u, &i, msg->flags) ?: read_opening(u, &i, msg->flags, &truncation, &a->layout);
     if (r == 0 && !exists && msg->name.n)

@@ -12,6 +12,7 @@
 #include "meta/access/meta_subtree.h"
 #include "meta/step/meta_trash.h"
 #include "meta/op/meta_op.h"
+#include "meta/step/meta_link_copies.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_vacant.h"
 #include "meta/writeback/task/writeback_first.h"
@@ -28,6 +29,7 @@ struct publishing {
     const struct msg_publish *msg;
     struct writeback_xattr_change xattr_changes; /* the write-back changes that come with the copied attributes */
     struct meta_inode draft, staging, source, replaced; /* id 0 means no such inode */
+    struct link_copies copies;                          /* for a link: the earlier copies of `source` */
     struct meta_inode dir;                              /* the deepest existing directory of the path */
     struct text rest;                                   /* the rest of the path, below `dir` */
     uint32_t missing;                                   /* directories of `rest` to create */
@@ -133,6 +135,12 @@ static bool condition_holds(const struct publishing *p)
     if (p->msg->condition == KEY_SAME)
         return p->replaced.id && p->replaced.id == p->msg->if_inode && p->replaced.change == p->msg->if_version;
     return p->msg->condition == KEY_ANY || !p->replaced.id;
+}
+
+/* Returns whether the draft is a copy that stands for a hard link to `source`. */
+static bool is_link(const struct publishing *p)
+{
+    return p->msg->flags & PUBLISH_LIKE && p->source.nlink && p->msg->inode;
 }
 
 static bool goes_first(const struct publishing *p)
@@ -303,6 +311,10 @@ static void put_published(struct publishing *p)
     struct run *u = p->u;
     struct meta_inode *i = &p->draft;
     put_directories(p);
+    if (is_link(p)) {
+        put_reserve_surely(u, LINK_COPIES_ROWS, LINK_COPIES_BYTES);
+        link_copies_put(u, &p->source, &p->copies, i);
+    }
     put_reserve_surely(u, 11 + DROP_LINK_ROWS + TRASH_ROWS,
                        TRASH_BYTES + 3 * META_WRITEBACK_MAX + 5 * PUT_INODE_BYTES + 4 * PUT_NAME_BYTES);
     const struct meta_inode replaced = p->replaced; /* a copy from before the changes below */
@@ -369,6 +381,14 @@ static int check_link(struct publishing *p)
     return r == 0 && special_name_is(SPECIAL_NO_LINKS, dir.path) ? -EPERM : r;
 }
 
+/* Refuses a link whose source has changed during the copy. Once the bucket may have the copy, it is too late. */
+static int check_copy(const struct publishing *p)
+{
+    const bool has_changed =
+        p->source.size > p->draft.size || handle_shared(&p->u->m->sessions, p->source.id, p->u->q->caller.session);
+    return has_changed && !writeback_has_intent(&p->draft) ? -CV_FILE_CHANGED : 0;
+}
+
 static int read_all(struct publishing *p)
 {
     struct run *u = p->u;
@@ -379,6 +399,8 @@ static int read_all(struct publishing *p)
         r = 0;
     }
     if (r < 0 || (r = read_place(p)) < 0 || (r = check_link(p)) < 0)
+        return r;
+    if (is_link(p) && (r = check_copy(p) ?: link_copies_read(u, &p->source, &p->copies)) < 0)
         return r;
     if (!p->replaced.id && (r = writeback_check_name(u, &p->dir, key_below(p), S_IFREG)) < 0)
         return r;

@@ -177,7 +177,7 @@ static bool waits_for_store(int r)
 static bool is_outcome(int r)
 {
     return !must_run_again(r) && r != -CV_BUSY && r != -CV_NO_SPACE && r != -CV_TOO_MUCH_UNSAVED && r != -ENOMEM &&
-           r != -RENAME_SYNC_FIRST && !waits_for_store(r);
+           r != -RENAME_SYNC_FIRST && r != -ETXTBSY && !waits_for_store(r);
 }
 
 static bool grows_namespace(const struct meta_request *q)

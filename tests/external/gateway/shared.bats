@@ -22,7 +22,7 @@ programs_link() { # OPTION...
     git clone -q --template= m/repository m/clone
     git -C m/clone fsck
     cp -l m/clone/f m/second
-    echo more >>m/clone/f
+    run -1 tee -a m/clone/f <<<more
     mkdir -p tiny tiny-1.dist-info
     echo 'print("installed")' >tiny/__init__.py
     printf '%s\n' 'Metadata-Version: 2.1' 'Name: tiny' 'Version: 1' >tiny-1.dist-info/METADATA
