@@ -17,13 +17,6 @@ int parse_typed_ms(const char *text, uint64_t *ret_ms)
     return unit_is_missing(text) || unit_resembles_months(text) ? -EINVAL : parse_duration_ms(text, ret_ms);
 }
 
-void unit_warn_of_time(const char *what, const char *value)
-{
-    if (unit_is_missing(value))
-        print_text(stderr, "cv: %s%s has no unit, so it counts milliseconds; for seconds, write %ss\n", what, value,
-                   value);
-}
-
 void unit_warn_of_size(const char *what, const char *value)
 {
     if (unit_is_missing(value))

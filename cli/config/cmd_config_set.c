@@ -84,18 +84,18 @@ static int read_items(struct change *c, char **words)
     return c->count ? CLI_OK : cli_usage(c->cli, "which option? cv config list --all shows those that can be set");
 }
 
-/* Checks the unit of a setting's value, and returns an exit status. An unclear unit usually only gets a warning. For
- * master.history_ms it is refused, because a value that is too short deletes the history at once. */
+/* Checks the unit of a setting's value, and returns an exit status. A bare number of master.history_ms that is too low
+ * would delete the history at once. */
 static int check_unit(struct cli *cli, const struct rec_setting *s)
 {
     char key[128];
     snprintf(key, sizeof(key), TEXT_FMT "=", TEXT_ARG(s->key));
-    const bool is_unclear = unit_resembles_months(s->value.p) ||
-                            (unit_is_missing(s->value.p) && strtoull(s->value.p, NULL, 10) < 3600 * 1000ull);
-    if (is_unclear && strcmp(key, "master.history_ms=") == 0)
-        return cli_usage(cli, "%s%s: expected " UNIT_EXPECTED, key, s->value.p);
-    if (strstr(key, "_ms="))
-        unit_warn_of_time(key, s->value.p);
+    if (strstr(key, "_ms=") && unit_resembles_months(s->value.p))
+        return cli_usage(cli, "%s%s: " UNIT_NOT_MONTHS, key, s->value.p);
+    if (strcmp(key, "master.history_ms=") == 0 && unit_is_missing(s->value.p) &&
+        strtoull(s->value.p, NULL, 10) < 3600 * 1000ull)
+        return cli_usage(cli, "%s%s: expected a unit, such as 30d, because this time would delete data", key,
+                         s->value.p);
     if (strstr(key, "_bytes="))
         unit_warn_of_size(key, s->value.p);
     return CLI_OK;

@@ -49,6 +49,8 @@ END
     run -0 c config set log.slow_ms=5000
     run -2 c config set master.history_ms=30
     has "would delete data"
+    run -2 c config set master.history_ms=1M
+    has "minutes or months"
     run -2 c --set master.trash_ms=1M config show
     has "minutes or months"
 }
