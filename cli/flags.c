@@ -252,16 +252,25 @@ bool cli_read_flags(struct cli *cli, int *argc, char ***argv, int *ret_status)
     return status == GO_ON;
 }
 
+static int check_arguments(struct cli *cli, int argc, char **argv)
+{
+    const char *advice = cli_argument_advice(cli->command);
+    if (argc && !*cli->command->args)
+        return cli_usage(cli, "takes no arguments%s%s", advice ? "; " : "", advice ?: "");
+    for (int i = 0; i < argc; i++)
+        if (url_has_password(argv[i])) /* messages, logs and the records of jobs would repeat it */
+            return cli_usage(cli, "a URL has a password: give it as a parameter, which cv help parameters lists");
+    return CLI_OK;
+}
+
 int cli_run(struct cli *cli, const struct cli_command *command, int (*function)(struct cli *, int, char **), int argc,
             char **argv)
 {
     const struct cli outer = *cli;
-    const char *advice = cli_argument_advice(command);
     int status;
     cli->command = command;
     if (cli_read_flags(cli, &argc, &argv, &status))
-        status = argc && !*command->args ? cli_usage(cli, "takes no arguments%s%s", advice ? "; " : "", advice ?: "")
-                                         : function(cli, argc, argv);
+        status = check_arguments(cli, argc, argv) ?: function(cli, argc, argv);
     free(cli->flags);
     cli->command = outer.command;
     cli->flags = outer.flags;

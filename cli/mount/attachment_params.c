@@ -161,11 +161,16 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
         snprintf(why, size, "%s: expected NAME=VALUE, such as endpoint=http://127.0.0.1:9000", from);
         return -EINVAL;
     }
-    bool known = false;
+    const struct parameter_row *row = NULL;
     for (size_t i = 0; parameter_rows[i].name; i++)
-        known |= is_for(i, scheme) && text_equal(text_of(parameter_rows[i].name), name);
-    if (!known)
+        if (is_for(i, scheme) && text_equal(text_of(parameter_rows[i].name), name))
+            row = &parameter_rows[i];
+    if (!row)
         return refuse_name(scheme, name, why, size);
+    if (!row->secret && url_has_password(equals + 1)) {
+        snprintf(why, size, "the URL of %s has a password: give it as a parameter of its own", row->name);
+        return -EINVAL;
+    }
     if (is_time_without_clear_unit(name, equals + 1)) {
         snprintf(why, size, "%s: expected a duration with its unit, such as 30s, 30m (minutes) or 30d", setting);
         return -EINVAL;
