@@ -20,6 +20,14 @@ static const char *const directing[] = {
 static const char *const tokens[] = {"sas_token",        "connection_string", "client_secret", "credentials_json",
                                      "delegation_token", "authorization",     "token"};
 
+static const struct {
+    const char *name, *store;
+} schemes[] = {
+#define UFS_SCHEME(name, store) {#name ":", #store},
+#include "ufs/ufs_schemes.def"
+#undef UFS_SCHEME
+};
+
 static const char *value_of(const struct master_ufs_check *c, const char *name)
 {
     for (unsigned i = 0; i < c->count; i++)
@@ -78,6 +86,45 @@ void master_params_guard_tokens(struct master_ufs_check *c, const struct wire_li
         snprintf(c->message, sizeof(c->message), "this change could send the stored %s elsewhere: give it again",
                  tokens[i]);
     }
+}
+
+/* Returns whether the store's driver takes the keys in the daemons' environment if it gets no credentials. */
+static bool falls_back_on_host(const struct master_ufs_check *c)
+{
+    for (unsigned i = 0; i < c->count; i++)
+        if (ufs_param_is_credential(c->params[i].name) && *c->params[i].value)
+            return false;
+    for (size_t i = 0; i < array_size(schemes); i++)
+        if (has_scheme(c, schemes[i].name))
+            return strcmp(schemes[i].store, "s3") == 0;
+    return false;
+}
+
+void master_params_withhold_identity(struct master_ufs_check *c, struct wire_list *params)
+{
+    if (!falls_back_on_host(c) || !master_ufs_check_add(c, params, "credentials", "none"))
+        return;
+    /* The array has spare places for the host's settings, which this check does not take. */
+    const struct ufs_param *none = &c->params[c->count];
+    c->params[c->count++] = (struct ufs_param){strdup("credentials"), strdup("none")};
+    c->result = none->name && none->value ? 0 : -ENOMEM;
+}
+
+void master_params_guard_identity(struct master_ufs_check *c, const struct wire_list *given)
+{
+    const char *source = value_of(c, "credentials");
+    bool chooses = find(given, "profile", NULL, 0);
+    rec_for_each (attachment_param, p, given) {
+        char name[VALUE_BYTES];
+        snprintf(name, sizeof(name), TEXT_FMT, TEXT_ARG(p.name));
+        chooses |= ufs_param_is_credential(name);
+    }
+    if (c->result < 0 || !chooses || !(falls_back_on_host(c) || (*source && strcmp(source, "none") != 0)))
+        return;
+    c->result = -CV_KEY_TOO_WEAK;
+    snprintf(c->message, sizeof(c->message),
+             "only an administrator of :/ may use the identity of the masters and workers: give keys of your own, or "
+             "credentials=none");
 }
 
 void master_params_fix_commit(struct master_ufs_check *c, struct wire_list *params)

@@ -108,6 +108,23 @@ static int check_confined(struct net_request *q)
     return 0;
 }
 
+/* Decides whether the attachment may use the daemons' identity. A refusal sets the check's result. */
+static void decide_identity(struct net_request *q)
+{
+    struct master_ufs_check *c = q->check;
+    union meta_message *m = &q->base.meta.message;
+    const bool confined = q->base.meta.rights.confined;
+    c->is_new = q->op == MASTER_OP_attachment_add;
+    c->takes_host_settings = c->is_new && m->attachment_add.takes_host_settings && !confined;
+    struct wire_list *given = c->is_new ? &m->attachment_add.params : &m->attachment_update.params;
+    if (confined) {
+        master_params_guard_tokens(c, given);
+        master_params_guard_identity(c, given);
+    }
+    if (c->result == 0 && c->is_new && !c->takes_host_settings)
+        master_params_withhold_identity(c, given);
+}
+
 static int preflight(struct net_request *q)
 {
     const struct msg_attachment_add *m = &q->base.meta.message.attachment_add;
@@ -128,9 +145,7 @@ static int preflight(struct net_request *q)
         net_schedule(q);
         return 0;
     }
-    if (q->base.meta.rights.confined)
-        master_params_guard_tokens(
-            q->check, q->op == MASTER_OP_attachment_add ? &m->params : &q->base.meta.message.attachment_update.params);
+    decide_identity(q);
     if (q->check->result < 0) {
         refuse_attachment(q, q->check);
         return 0;
@@ -138,8 +153,6 @@ static int preflight(struct net_request *q)
     q->back.run = checked_run;
     q->check->done = check_done;
     q->check->arg = q;
-    q->check->is_new = q->op == MASTER_OP_attachment_add;
-    q->check->takes_host_settings = q->check->is_new && m->takes_host_settings && !q->base.meta.rights.confined;
     if (!q->check->is_new && q->base.meta.message.attachment_update.freezes) {
         q->check->freeze = &q->base.meta.message.attachment_update.freeze;
         q->check->deadline_ns = net_store_deadline_ns(q);

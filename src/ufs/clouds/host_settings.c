@@ -109,8 +109,10 @@ static void find_for_amazon(struct search *s)
     /* The error is ignored: an unreadable profile counts as empty. */
     (void)aws_profile_read(*named ? named : aws_profile_usual(), &p, why, sizeof(why));
     const bool uses_host = !s->has_credentials || (*source && strcmp(source, "none") != 0);
-    if (!*value_of(s, "endpoint")) {
+    /* The identity that was asked for belongs to this host's region, whatever the endpoint. */
+    if (!*value_of(s, "endpoint") || (s->has_credentials && uses_host))
         add(s, "region", aws_profile_region(&p));
+    if (!*value_of(s, "endpoint")) {
         if (uses_host)
             add(s, "endpoint", aws_profile_endpoint(&p, AWS_SETTING_S3_ENDPOINT, &variable));
         if (uses_host && aws_profile_url(&p, "s3", value_of(s, "region"), variant, sizeof(variant)))

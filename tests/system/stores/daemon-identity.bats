@@ -48,6 +48,47 @@ start_daemons_with() { # VARIABLE=VALUE...
     has "the request was not signed"
 }
 
+@test "keys in the daemons' environment go only to an attachment of the cluster's administrator" {
+    setup_bucket
+    start_daemons_with "${store[@]}" "AWS_ACCESS_KEY_ID=$s3_access" "AWS_SECRET_ACCESS_KEY=$s3_secret"
+    place=(--param endpoint="$s3_endpoint" --param region="$s3_region")
+    c fs mkdir :/team
+    c auth add team --role admin --subtree :/team --file team.key
+    team() { CURVINE_KEY_FILE=$PWD/team.key c "$@"; }
+    run -1 c mount s3://data :/tenant "${place[@]}" --no-daemon-identity
+    has "the request was not signed"
+    run -1 team mount s3://data :/team/lake "${place[@]}"
+    has "the request was not signed"
+    for source in profile instance; do
+        run -1 team mount s3://data :/team/lake "${place[@]}" --param credentials=$source
+        has "only an administrator of :/"
+    done
+    team mount s3://data :/team/own "${s3_params[@]}"
+    run -1 team mount update :/team/own --param access_key= --param secret_key=
+    has "only an administrator of :/"
+    team umount :/team/own
+    c mount s3://data :/team/lake "${place[@]}"
+    team mount update :/team/lake --param max_staleness=1h
+    [ "$(team fs cat :/team/lake/d/000001)" = d/000001 ]
+}
+
+@test "an identity that is asked for signs for the daemons' region" {
+    setup_bucket
+    start_daemons_with "AWS_REGION=$s3_region" "${web[@]}" "AWS_ENDPOINT_URL_STS=http://127.0.0.1:$port"
+    run -0 c mount s3://data :/lake --param endpoint="$s3_endpoint" --param credentials=web-identity
+    has "region=$s3_region comes from the leader's environment"
+}
+
+@test "a password in a URL is refused, and not repeated" {
+    for words in "mount https://bob:hunter2@127.0.0.1:1/x :/x" "mount s3://AK:hunter2/a@bucket :/x" \
+        "copy https://bob:2hunter2@127.0.0.1:1/x :/y" "mount s3://data :/x --param endpoint=http://bob:hunter2@127.0.0.1:1"; do
+        # shellcheck disable=SC2086
+        run -2 c $words
+        has "has a password"
+        lacks hunter2
+    done
+}
+
 @test "a pod's agent serves an attachment, a scheduled backup and a restore" {
     setup_bucket
     start_daemons_with "${store[@]}" "${agent[@]}"
