@@ -214,8 +214,8 @@ upgrade: all tools servers ## a rolling upgrade from 0.7 under load, and the way
 released-tests: all tools servers python-install java-deps rust-deps ## the tests of 0.7 (T=cli)
 	@CV_BIN=$(O)/bin tests/compat/released-tests $(T)
 
-soak: all tools ## a snapshot of 5 GB under load
-	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/stress/snapshot.bats
+soak: all tools servers ## a snapshot of 5 GB under load; an hour in which no daemon may grow (STEADY_SECONDS=n)
+	@SNAPSHOT_MB=$(or $(SNAPSHOT_MB),5000) $(run_alone) tests/stress/snapshot.bats tests/stress/steady.bats
 
 hdfs: all tools ## HDFS against Hadoop's own NameNodes, DataNode and HttpFS; needs java and mvn
 	packaging/deps.sh java
