@@ -127,14 +127,21 @@ struct text meta_path_any_file(const struct meta *m, struct meta_inode *dir)
 
 bool meta_path_only_directory(const struct meta *m, struct meta_inode *dir)
 {
-    const struct node *top = dir->entries == 1 ? tree_node(&m->tree, dir->id) : NULL;
-    const struct name *n = top && top->object.kind == TREE_DIRECTORY ? tree_first(&m->tree, top) : NULL;
-    struct meta_inode i;
-    if (!n || !meta_path_inode(m, name_child(n), &i) || i.attachment != dir->attachment || !S_ISDIR(i.mode) ||
-        !i.entries)
+    const bool may_lead_on = dir->entries == dir->nlink - 2ull && dir->entries <= FREE_NAMES;
+    const struct node *top = may_lead_on ? tree_node(&m->tree, dir->id) : NULL;
+    struct meta_inode i, only = {0};
+    if (!top || top->object.kind != TREE_DIRECTORY)
         return false;
-    *dir = i;
-    return true;
+    for (const struct name *n = tree_first(&m->tree, top); n; n = tree_next(&m->tree, n)) {
+        if (!meta_path_inode(m, name_child(n), &i) || !i.entries)
+            continue;
+        if (only.id || i.attachment != dir->attachment)
+            return false;
+        only = i;
+    }
+    if (only.id)
+        *dir = only;
+    return only.id != 0;
 }
 
 /* Is the whole tree listed and in memory? Its names use up the budget, which also bounds the depth. */

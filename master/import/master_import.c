@@ -444,11 +444,15 @@ void master_import_forget_writable(struct master_import *m)
     m->written_ns = clock_ns();
 }
 
+static uint64_t progress_of(const struct listing *l)
+{
+    return l->begun || l->given ? (uint64_t)l->watch.progress_ns : l->of->import->progress_ns;
+}
+
 /* Returns whether to tell the waiting client that the listing makes progress. The request's timeout should count from
  * the last progress, but only the client can extend its deadline, by retrying. */
-static bool is_progress_report_due(const struct master_import_wait *w, const struct listing *l, uint64_t now)
+static bool is_progress_report_due(const struct master_import_wait *w, uint64_t progress_ns, uint64_t now)
 {
-    const uint64_t progress_ns = l->begun || l->given ? (uint64_t)l->watch.progress_ns : w->import->progress_ns;
     return w->patient && progress_ns > w->began_ns &&
            now - w->began_ns >= min((w->deadline_ns - w->began_ns) / 2, PROGRESS_NS);
 }
@@ -490,7 +494,11 @@ static void supervise_wait(struct master_import_wait *w, uint64_t now)
     } else if (l && l->awaits_tree) {
         if (now - w->began_ns > TREE_NS)
             import_tree_leave(l);
-    } else if (l && is_progress_report_due(w, l, now)) {
+    } else if (w->undated.n && is_progress_report_due(w, import_date_progress_ns(w), now)) {
+        import_wait_end(w, -CV_STORE_WORKS);
+    } else if (w->undated.n && is_nearly_over(w, now)) { /* the call shows the times that it has */
+        import_wait_end(w, 0);
+    } else if (l && is_progress_report_due(w, progress_of(l), now)) {
         if (w->changes) {
             l->reports_changes |= !l->begun;
             l->owed = (typeof(l->owed)){w->session, w->oldest_ns, now + RETURN_NS};

@@ -43,7 +43,7 @@ static struct text key_at(const struct flat_page *p, size_t i)
     return (struct text){(const char *)p->keys.p + object_at(p, i)->key_at, object_at(p, i)->key_n};
 }
 
-static struct ufs_entry entry_at(const struct flat_page *p, size_t i)
+struct ufs_entry flat_page_entry(const struct flat_page *p, size_t i)
 {
     const struct flat_object *o = object_at(p, i);
     const struct text key = key_at(p, i);
@@ -61,7 +61,7 @@ static struct ufs_entry entry_at(const struct flat_page *p, size_t i)
     return e;
 }
 
-static size_t first_from(const struct flat_page *p, struct text key)
+size_t flat_page_seek(const struct flat_page *p, struct text key)
 {
     size_t low = 0, high = flat_page_count(p);
     while (low < high) {
@@ -76,8 +76,15 @@ static size_t first_from(const struct flat_page *p, struct text key)
 
 bool flat_page_has_below(const struct flat_page *p, struct text prefix)
 {
-    const size_t first = first_from(p, prefix);
+    const size_t first = flat_page_seek(p, prefix);
     return first < flat_page_count(p) && import_is_below(key_at(p, first), prefix);
+}
+
+/* Returns whether the page has the first keys of the directory's tree. */
+static bool has_beginning(const struct flat_page *p, struct text prefix)
+{
+    const int order = text_compare(prefix, import_text(&p->after));
+    return !p->preview && !p->described && (order > 0 || (order == 0 && p->from_top)) && flat_page_has_below(p, prefix);
 }
 
 /* Returns whether the page has all keys of the directory. A page without any of them does not count, because the
@@ -89,7 +96,7 @@ static bool has_directory(const struct flat_page *p, struct text prefix)
         return false;
     if (p->described)
         return p->last && prefix.n + 1 == p->after.n && memcmp(prefix.p, p->after.p, prefix.n - 1) == 0;
-    return flat_page_has_below(p, prefix) && (p->last || !import_is_below(key_at(p, flat_page_count(p) - 1), prefix));
+    return has_beginning(p, prefix) && (p->last || !import_is_below(key_at(p, flat_page_count(p) - 1), prefix));
 }
 
 /* Builds the prefix with ".~" in place of its final '/', since '.' sorts just before '/'. */
@@ -159,10 +166,10 @@ void flat_page_note_lookup(const struct flat_page *p)
 
 bool flat_page_find(const struct flat_page *p, struct text key, struct ufs_entry *ret)
 {
-    const size_t i = first_from(p, key);
+    const size_t i = flat_page_seek(p, key);
     if (i == flat_page_count(p) || !text_equal(key_at(p, i), key))
         return false;
-    *ret = entry_at(p, i);
+    *ret = flat_page_entry(p, i);
     return true;
 }
 
@@ -184,9 +191,9 @@ int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op 
 {
     struct text given = TEXT("");
     int r = 0;
-    for (size_t i = first_from(p, prefix); r == 0 && i < flat_page_count(p) && import_is_below(key_at(p, i), prefix);
-         i++) {
-        struct ufs_entry e = entry_at(p, i);
+    for (size_t i = flat_page_seek(p, prefix);
+         r == 0 && i < flat_page_count(p) && import_is_below(key_at(p, i), prefix); i++) {
+        struct ufs_entry e = flat_page_entry(p, i);
         const char *slash = memchr(e.key.p + prefix.n, '/', e.key.n - prefix.n);
         if (slash && !p->described)
             e = directory_of(p, e, (uint32_t)(slash + 1 - e.key.p));
@@ -269,6 +276,21 @@ const struct flat_page *import_flat_any(const struct import_flat *f, uint32_t at
             return p;
     }
     return NULL;
+}
+
+const struct flat_page *import_flat_beginning(const struct import_flat *f, uint32_t attachment, struct text prefix,
+                                              uint64_t oldest_ns, uint64_t now)
+{
+    const struct flat_page *partial = NULL;
+    list_for_each (e, &f->pages) {
+        const struct flat_page *p = list_entry(e, struct flat_page, link);
+        if (!is_usable(p, attachment, oldest_ns, now) || !has_beginning(p, prefix))
+            continue;
+        if (has_directory(p, prefix))
+            return p;
+        partial = partial ?: p;
+    }
+    return partial;
 }
 
 const struct flat_page *import_flat_preview(const struct import_flat *f, uint32_t attachment, struct text prefix,

@@ -81,6 +81,9 @@ const struct flat_page *import_flat_preview(const struct import_flat *f, uint32_
 /* Returns any cached page that covers the directory, even one that may not serve a listing. */
 const struct flat_page *import_flat_any(const struct import_flat *f, uint32_t attachment, struct text prefix,
                                         uint64_t oldest_ns, uint64_t now);
+/* Returns a recursive page that has the first keys of the directory's tree, and all of them if possible. */
+const struct flat_page *import_flat_beginning(const struct import_flat *f, uint32_t attachment, struct text prefix,
+                                              uint64_t oldest_ns, uint64_t now);
 /* Counts a program's visit to this directory, since enough visits justify the cost of a recursive listing. `found`
  * means that a cached page covers the directory. Returns an empty page for the caller to request, or NULL. */
 struct flat_page *import_flat_visit(struct import_flat *f, uint32_t attachment, struct text prefix, bool found,
@@ -97,6 +100,8 @@ struct flat_page *flat_page_of_tree(uint32_t attachment, struct text prefix);
 struct flat_page *flat_page_free(struct flat_page *p);
 int flat_page_add(struct flat_page *p, const struct ufs_entry *e); /* call it in the order of keys. Errors: -ENOMEM */
 size_t flat_page_count(const struct flat_page *p);
+struct ufs_entry flat_page_entry(const struct flat_page *p, size_t i); /* it borrows from the page */
+size_t flat_page_seek(const struct flat_page *p, struct text key);     /* returns the first entry from this key on */
 /* Records that a lookup has used this cached page. A later listing of the directory then queries the store again. */
 void flat_page_note_lookup(const struct flat_page *p);
 /* Finds a key in the page. *ret borrows from the page. */

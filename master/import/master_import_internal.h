@@ -132,7 +132,6 @@ struct import_directory {
     struct import_account account;
     uint64_t removed_ns;             /* when a name was found to be gone; older cached pages may still have it */
     uint64_t missed_ns, missed_name; /* when a lookup last found nothing; the hash of that name */
-    uint64_t date_refused_ns;        /* when the store refused to list the directory for its date */
     /* A lookup without a name that only fetches the directory's first page (its preview); may be NULL. */
     struct import_lookup *previewing;
 };
@@ -320,6 +319,8 @@ void import_walk_stop(struct master_import *m);
 /* --- master_import_date.c */
 /* Lets w wait for the dates that it needs. */
 void import_date_request(struct import_directory *d, struct master_import_wait *w);
+/* Returns when the search that the request waits for has last received a page, or 0. */
+uint64_t import_date_progress_ns(const struct master_import_wait *w);
 void import_date_stop(struct master_import *m);
 
 /* --- master_import_lookup.c */

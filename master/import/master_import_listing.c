@@ -259,8 +259,7 @@ static int listing_each(struct ufs_op *op, const struct ufs_entry *e)
         return 0;
     l->progress = true;
     import_walk_note(l, e);
-    directory_date_add(&l->date, (struct text){e->key.p + prefix, e->key.n - prefix}, e->identity.etag,
-                       e->identity.mtime_ns);
+    directory_date_add(&l->date, (struct text){e->key.p + prefix, e->key.n - prefix}, e->identity.mtime_ns);
     int r = import_names_add(&l->names, (struct text){e->key.p + prefix, e->key.n - prefix}, e, &out);
     /* Save no position while an earlier object's name is still held back. */
     if (r == 0 && !import_names_holds_earlier(&l->names, e) && l->seen.count)
@@ -278,7 +277,7 @@ static int listing_last(struct listing *l)
         r = listing_batch(l);
     if (r < 0)
         return r;
-    l->date.is_known = !l->names_before && l->date.names < IMPORT_PAGE_KEYS;
+    l->date.has_all_names = !l->names_before;
     l->filling->date = l->date;
     l->filling->complete = true;
     l->filling->requested_ns = l->requested_ns;

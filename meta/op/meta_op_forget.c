@@ -135,7 +135,7 @@ static bool is_as_imported(const struct run *u, const struct meta_inode *dir, co
 {
     if (i->flags & ~(uint32_t)(INODE_UNCHECKED | ATTR_INCOMPLETE) || i->epoch || i->writeback_due_ns)
         return false;
-    if (S_ISDIR(i->mode) ? i->entries || i->delegation_session : i->nlink != 1)
+    if (S_ISDIR(i->mode) ? i->entries || i->delegation_session || date_needs_row(u, i) : i->nlink != 1)
         return false;
     if (!i->ufs_at.n || i->ufs_at.p[0] == '/' || i->parent != dir->id)
         return false;

@@ -48,9 +48,8 @@
 #include "attachment/change_stamp.h"
 #include "attachment/object_growth.h"
 
-#define REWRITTEN_NS   2000000000ull
-#define DIRECTORY_ROWS (1ull + DATE_DEPTH_MAX)
-#define VACANT_NS      (NS_PER_S * 7 * 24 * 3600)
+#define REWRITTEN_NS 2000000000ull
+#define VACANT_NS    (NS_PER_S * 7 * 24 * 3600)
 
 /* KEEP: the store's name differs, but ours was changed here. REVIVE: a vacant directory is in the store again.
  * UPDATE_ATTRS: only owner, permissions or time differ. CHECK: the file only loses INODE_UNCHECKED. */
@@ -68,6 +67,8 @@ struct import {
     uint64_t bytes;
     uint32_t made; /* the number of names to create */
     uint32_t unsaved, skipped, xattrs;
+    uint64_t newest_ns; /* the time of the newest object that the import adds or replaces */
+    bool has_new_directory;
     uint64_t children[META_IMPORT_NAMES];
     uint8_t actions[META_IMPORT_NAMES];
     bool was_checked[META_IMPORT_NAMES]; /* the child is not INODE_UNCHECKED */
@@ -193,16 +194,21 @@ static bool seen_later(const struct import *m, uint64_t child)
     return fresh_at(&m->u->m->looked_up, child) > m->what->requested_ns;
 }
 
-/* Returns the modification time of an imported name. A time from the object's metadata stays exact. The bucket's own
- * time is cut to whole seconds, as a HEAD gives it, so that it does not depend on whether a HEAD or a listing found the
- * object. */
+/* In a bucket, a directory has a time only if a file system has written its object. */
+static bool lacks_time(const struct import *m, const struct meta_import_name *n)
+{
+    return n->directory && m->is_bucket ? !n->time_ns || !n->mode : !n->time_ns && !n->mtime_ns;
+}
+
+/* Returns the modification time of an imported name, or the present if the store gives none. A time from the object's
+ * metadata stays exact. The bucket's own time is cut to whole seconds, as a HEAD gives it, so that it does not depend on
+ * whether a HEAD or a listing found the object. */
 static int64_t time_of(const struct import *m, const struct meta_import_name *n)
 {
-    /* In a bucket, a directory has a time only if a file system has written its object. */
-    if (n->directory && m->is_bucket)
-        return n->time_ns && n->mode ? store_time_ns(n->time_ns) : (int64_t)DATE_FIXED_NS;
-    if (n->time_ns || !n->mtime_ns)
-        return n->time_ns ? store_time_ns(n->time_ns) : (int64_t)DATE_FIXED_NS;
+    if (lacks_time(m, n))
+        return (int64_t)date_of(m->u);
+    if (n->time_ns)
+        return store_time_ns(n->time_ns);
     return m->is_bucket ? (int64_t)(n->mtime_ns / NS_PER_S * NS_PER_S) : store_time_ns(n->mtime_ns);
 }
 
@@ -214,11 +220,14 @@ static bool is_uploaded_again(const struct import *m, const struct meta_import_n
            (uint64_t)i->mtime_ns / NS_PER_S == known_s;
 }
 
-/* Does the store supply this entry's time? For a directory, only a read-only store that is no bucket does. */
-static bool has_time(const struct import *m, const struct meta_import_name *n)
+/* Does the store supply this entry's time? For a directory, only a store that is no bucket does. Write-back changes the
+ * times of directories there, so a writable one follows the store only until it is listed. */
+static bool has_time(const struct import *m, const struct meta_import_name *n, const struct meta_inode *i)
 {
-    return n->directory ? !m->is_bucket && (n->time_ns || n->mtime_ns) && read_only(m->u, m->dir.attachment)
-                        : n->time_ns;
+    if (!n->directory)
+        return n->time_ns;
+    const bool is_untouched = i->flags & ATTR_INCOMPLETE && i->mtime_ns == i->btime_ns;
+    return !m->is_bucket && !lacks_time(m, n) && (read_only(m->u, m->dir.attachment) || is_untouched);
 }
 
 /* Apply the owner, permissions and time that the attachment or the store sets. Returns whether *i has changed. */
@@ -227,10 +236,8 @@ static bool take_owner(const struct import *m, const struct meta_import_name *n,
     const struct attachment_owner *o = m->owner;
     uint32_t uid = i->uid, gid = i->gid, mode = i->mode;
     int64_t time = i->mtime_ns;
-    if (has_time(m, n) || is_uploaded_again(m, n, i))
+    if (has_time(m, n, i) || is_uploaded_again(m, n, i))
         i->mtime_ns = time_of(m, n);
-    else if (n->directory)
-        date_replace_invented(m->u, &m->dir, i);
     if (n->mode || o->has_uid)
         i->uid = o->has_uid ? o->uid : n->uid;
     if (n->mode || o->has_gid)
@@ -422,7 +429,7 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
     } else {
         i.ufs_etag = marker_of(m, n);
         i.ufs_flags = text_equal(n->etag, TEXT(FINAL_ETAG)) ? UFS_FLAG_FINAL : 0;
-        i.ufs_flags |= m->is_bucket && time == (int64_t)DATE_FIXED_NS ? UFS_FLAG_UNDATED : 0;
+        i.ufs_flags |= m->is_bucket && lacks_time(m, n) ? UFS_FLAG_UNDATED : 0;
     }
     put_inode(u, &i);
     fresh_note(&u->m->looked_up, i.id, m->what->requested_ns);
@@ -504,7 +511,7 @@ static void import_update(struct import *m, const struct meta_import_name *n, ui
     if (action == REVIVE) {
         i.ufs_flags &= ~UFS_FLAG_VACANT;
         i.ufs_mtime_ns = 0;
-        date_follow(m->u, &i, &(struct directory_date){.is_known = true}, true);
+        date_restart(m->u, &i);
         put_name(m->u, m->dir.id, n->name, i.id, DT_DIR);
         /* Discard an older listing of the revived directory, which may have found it empty. */
         if (fresh_at(&m->u->m->listed, i.id) < m->what->requested_ns) {
@@ -520,12 +527,14 @@ static void import_update(struct import *m, const struct meta_import_name *n, ui
     }
     if (!(i.flags & INODE_LOCAL_ATTRS) && !m->truth)
         take_owner(m, n, &i);
-    if (i.mtime_ns != old.mtime_ns && is_uploaded_again(m, n, &old))
+    if (i.mtime_ns != old.mtime_ns && is_uploaded_again(m, n, &old)) {
         i.ufs_mtime_ns = n->mtime_ns;
+        m->newest_ns = max(m->newest_ns, n->mtime_ns);
+    }
     if (i.mtime_ns != old.mtime_ns && (old.mtime_ns == old.btime_ns || read_only(m->u, i.attachment)))
         set_all_times(&i, i.mtime_ns); /* set all times, as a new import would */
     else if (!S_ISDIR(i.mode) || i.mode != old.mode || i.uid != old.uid || i.gid != old.gid ||
-             !(i.ufs_flags & (UFS_FLAG_UNDATED | UFS_FLAG_DATED)))
+             !(i.ufs_flags & UFS_FLAG_SEARCHED))
         i.ctime_ns = (int64_t)date_of(m->u);
     else
         i.change += has_new_marker(m, n, &old); /* gateways cache a directory's object by `change` and the ctime */
@@ -555,6 +564,10 @@ static void import_put(struct import *m)
         if (m->actions[k] <= KEEP || (m->actions[k] == CREATE && k && is_here(m, n->name)))
             continue; /* skip a name that needs no change, or that this import has already created */
         w->replaced += m->actions[k] == REVIVE;
+        if (m->actions[k] == CREATE || m->actions[k] == REPLACE || m->actions[k] == REVIVE) {
+            m->has_new_directory |= n->directory;
+            m->newest_ns = max(m->newest_ns, n->directory ? 0 : n->mtime_ns);
+        }
         if (m->actions[k] >= GROW) {
             import_update(m, n, m->children[k], m->actions[k]);
             continue;
@@ -656,32 +669,32 @@ static bool needs_sweep(const struct import *m)
     return w->complete && (m->dir.entries != w->total || may_hide);
 }
 
-/* Updates the directory's time after an import. Returns whether it has a new time or date. */
-static bool date_directory(struct import *m, const struct directory_date *listed, bool changed)
+static struct date_news news_of(const struct import *m)
 {
-    const struct meta_inode old = m->dir;
-    if (!date_follow(m->u, &m->dir, listed, changed))
-        return false;
-    const bool has_moved = !(m->dir.ufs_flags & UFS_FLAG_DATED) ||
-                           m->dir.mtime_ns / (int64_t)NS_PER_MS != old.mtime_ns / (int64_t)NS_PER_MS;
-    if (old.ufs_flags & UFS_FLAG_DATED && has_moved)
-        date_outdate_above(m->u, &m->dir);
-    return true;
+    const struct meta_import *w = m->what;
+    return (struct date_news){
+        .listed = w->date,
+        .requested_ns = w->requested_ns,
+        .newest_ns = m->newest_ns,
+        .has_changed = w->replaced || w->removed || (w->created && !m->was_unlisted),
+        .has_new_directory = m->has_new_directory,
+        .has_lost_name = w->removed,
+    };
 }
 
 static bool has_new_date(const struct import *m)
 {
     struct meta_inode dir = m->dir;
-    return date_follow(m->u, &dir, m->what->date, false);
+    return date_follow(m->u, &dir, news_of(m));
 }
 
 /* Writes the directory's row after an import. New names in an incompletely listed directory do not count as a change,
  * and notify no client. A notice would invalidate all the directory's files in each catalog. */
 static void put_directory(struct import *m, uint32_t flags)
 {
-    const struct meta_import *w = m->what;
-    if (!date_directory(m, w->date, w->replaced || w->removed || (w->created && !m->was_unlisted)) &&
-        flags == m->dir.flags)
+    const int64_t old_ns = m->dir.mtime_ns;
+    date_follow(m->u, &m->dir, news_of(m));
+    if (m->dir.mtime_ns == old_ns && flags == m->dir.flags)
         return put_inode_without_notice(m->u, &m->dir);
     /* A partial listing counts as a change, since it may have added names in earlier batches. */
     m->dir.change += m->made || m->dir.flags & INODE_LISTING_PARTIAL;
@@ -702,28 +715,6 @@ static bool takes_names(const struct import *m)
     return writeback_is_settled(m->u, &dir, m->what->requested_ns);
 }
 
-/* Imports the modification times of directories that requests are waiting for. These directories may have gone or
- * changed since. */
-static int import_dates(struct run *u, struct text dated)
-{
-    const uint32_t count = dated.n / sizeof(struct dated_directory), mark = texts_mark(u);
-    const struct dated_directory *all = (const void *)dated.p;
-    struct meta_inode i;
-    int missing = 0;
-    for (uint32_t k = 0; k < count; k++, texts_release(u, mark))
-        if (read_inode(u, all[k].inode, &i) == -CV_NOT_PREPARED)
-            missing = -CV_NOT_PREPARED;
-    if (missing || u->dry)
-        return missing;
-    const int r = put_reserve(u, count, (uint64_t)count * PUT_INODE_BYTES) ?: put_reserve_ops(u, count);
-    for (uint32_t k = 0; r == 0 && k < count; k++, texts_release(u, mark))
-        if (read_inode(u, all[k].inode, &i) == 0 && date_take(u, &i, &all[k].date)) {
-            put_inode(u, &i);
-            put_op(u, REDO_import, i.id, 0, 0);
-        }
-    return r;
-}
-
 int inner_import(struct run *u)
 {
     struct meta_import *w = u->q->import;
@@ -731,7 +722,7 @@ int inner_import(struct run *u)
     if (!w || w->count > META_IMPORT_NAMES)
         return -EINVAL;
     if (w->dated.n)
-        return import_dates(u, w->dated);
+        return date_import(u, w->dated);
     const uint32_t unlisted = INODE_LISTING_PARTIAL | INODE_LISTING_UNKNOWN;
     w->created = w->replaced = w->removed = 0;
     int r = import_read_dir(&m, w->directory);
@@ -770,8 +761,7 @@ int inner_import(struct run *u)
     }
     r = ids_left(u, m.made);
     if (r == 0)
-        r = put_reserve(u, (3 + DROP_LINK_ROWS) * m.made + DIRECTORY_ROWS + m.xattrs,
-                        m.bytes + DIRECTORY_ROWS * PUT_INODE_BYTES);
+        r = put_reserve(u, (3 + DROP_LINK_ROWS) * m.made + 1 + m.xattrs, m.bytes + PUT_INODE_BYTES);
     if (r == 0)
         r = put_reserve_ops(u, m.made + 1);
     if (r < 0)
@@ -876,7 +866,7 @@ int inner_sweep(struct run *u)
             sweep_note(u);
         return 0;
     }
-    r = put_reserve(u, (1 + DROP_LINK_ROWS) * m.made + DIRECTORY_ROWS, m.bytes + DIRECTORY_ROWS * PUT_INODE_BYTES);
+    r = put_reserve(u, (1 + DROP_LINK_ROWS) * m.made + 1, m.bytes + PUT_INODE_BYTES);
     if (r == 0)
         r = put_reserve_ops(u, m.made + 1);
     if (r < 0)
@@ -890,7 +880,7 @@ int inner_sweep(struct run *u)
         forget_listing(u, &m.dir);
         u->m->forgettings[m.dir.id % array_size(u->m->forgettings)]++;
     } else {
-        date_directory(&m, w->date, true);
+        date_follow(u, &m.dir, news_of(&m));
     }
     m.dir.change++;
     put_inode(u, &m.dir);

@@ -38,7 +38,7 @@ struct listing {
     const struct meta_inode *early; /* the directory, if this is an early page */
     bool doubtful;                  /* the early page has a name that only the whole listing can confirm */
     const struct meta_inode *dir;   /* the directory; its strings are not valid */
-    struct due_dates *due;
+    struct buf *due;                /* the subdirectories whose times must be searched */
     uint32_t scans;
     uint32_t count, entries_max, bytes_max, used; /* `used` is the size of the entries so far */
 };
@@ -216,7 +216,7 @@ int op_readdir(struct run *u)
     const struct msg_readdir *msg = &u->q->message.readdir;
     struct msg_readdir_response *a = &u->q->response.readdir;
     struct meta_inode dir;
-    struct due_dates due = {0};
+    struct buf due cleanup(buf_fini) = {0};
     struct listing l = {
         .u = u,
         .dir = &dir,
@@ -238,7 +238,6 @@ int op_readdir(struct run *u)
     if (r == -ENODATA)
         r = require_listing(u, &dir, !msg->after.n) ?: list_page(&l, &dir, msg->after);
     r = r ?: require_dates(u, &dir, &due);
-    buf_fini(&due.list);
     if (r < 0)
         return r;
     a->entries = wire_list_of(&u->q->data, l.count);

@@ -6,6 +6,7 @@
  */
 #include <dirent.h>
 
+#include "base/clock.h"
 #include "meta/access/meta_acl.h"
 #include "meta/lease/meta_catalog.h"
 #include "meta/lease/meta_delegation.h"
@@ -22,7 +23,8 @@
 #include "wire/objects.h"
 #include "attachment/object_growth.h"
 
-#define WITNESSES_MAX 8u /* A request tries at most this many HEADs to confirm a directory: a whole tree may be gone. */
+#define WITNESSES_MAX    8u /* A request tries at most this many HEADs to confirm a directory: a whole tree may be gone. */
+#define OLD_FIXED_DATE_S 946684800u
 
 /* --- reading inodes ----------------------------------------------------------------------------------------------- */
 
@@ -522,6 +524,7 @@ void directory_changed(struct run *u, struct meta_inode *d, int entries, int lin
     /* One request can create a directory and its first name. With equal times, the directory would count as unchanged,
      * and its time would be fetched from the bucket (meta_date.c). */
     d->btime_ns -= d->btime_ns == d->mtime_ns;
+    d->ufs_flags &= ~UFS_FINGERPRINT_MASK;
 }
 
 _Static_assert(INODE_STAGED == ATTR_STAGED && INODE_UNCHECKED == ATTR_UNCHECKED, "clients see the flags of the row");
@@ -673,6 +676,19 @@ void lease_cover(const struct run *u, const struct meta_inode *i)
     notice_shown(u, i);
 }
 
+/* Version 0.7 has stored 2000-01-01 for directories whose time it did not know. A search replaces that, but a frozen
+ * attachment gets none, and a store may be down. */
+static void hide_fixed_date(const struct run *u, struct rec_attr *a, const struct meta_inode *i)
+{
+    const bool is_searched = (i->ufs_flags & UFS_FLAG_SEARCHED) == UFS_FLAG_SEARCHED;
+    if (!S_ISDIR(i->mode) || a->mtime_ns / NS_PER_S != OLD_FIXED_DATE_S || i->mtime_ns != i->btime_ns || is_searched ||
+        !has_ufs(u, i->attachment))
+        return;
+    const uint64_t attached_ns = registry_find(&u->m->attachments, i->attachment)->attachment.created_ns;
+    a->atime_ns = a->mtime_ns = a->btime_ns = attached_ns;
+    a->ctime_ns = max(a->ctime_ns, attached_ns);
+}
+
 void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode *i)
 {
     const bool never_changes = read_only(u, i->attachment) && !object_grows(i->ufs_version);
@@ -696,4 +712,5 @@ void attr_fill(const struct run *u, struct rec_attr *a, const struct meta_inode 
                  (i->default_acl.n ? INODE_DEFAULT_ACL : 0) | (never_changes ? ATTR_READ_ONLY : 0) |
                  writeback_attr_flags(u, i->attachment),
     };
+    hide_fixed_date(u, a, i);
 }

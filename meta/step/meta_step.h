@@ -8,15 +8,23 @@
 
 /* These flags are in the ufs_flags of a directory. A file keeps its storage class there, and no class has such a
  * number. */
-#define UFS_FLAG_FINAL   (1u << 30) /* the directory's names never change */
-#define UFS_FLAG_UNDATED (1u << 29) /* the directory's time is to come from the bucket (meta_date.h) */
-#define UFS_FLAG_DATED   (1u << 28) /* the directory's time has come from the bucket */
-#define UFS_FLAG_LARGE   (1u << 27) /* the directory had more than a page of names when its time was fetched */
-/* The directory had more than DATE_SIBLINGS_MAX subdirectories when its time was fetched. */
-#define UFS_FLAG_CROWDED (1u << 26)
+#define UFS_FLAG_FINAL (1u << 30) /* the directory's names never change */
+/* The directory's time is to come from the bucket (meta_date.h). */
+#define UFS_FLAG_UNDATED (1u << 29)
+/* Alone, this bit marks a time from version 0.7, which may be too old. That version never sets both bits. */
+#define UFS_FLAG_SEARCHED (UFS_FLAG_UNDATED | 1u << 28)
+/* With UFS_FLAG_SEARCHED: 0 if the time is exact, or else how much its search might cost. */
+#define UFS_ESTIMATE_SHIFT 26
+#define UFS_ESTIMATE_MASK  (3u << UFS_ESTIMATE_SHIFT)
 /* The store has lost the directory. Its ufs_mtime_ns says when we noticed that. */
-#define UFS_FLAG_VACANT     (1u << 25)
-#define UFS_FLAG_HAD_VACANT (1u << 24) /* a subdirectory has been vacant, and may still be */
+#define UFS_FLAG_VACANT      (1u << 25)
+#define UFS_FLAG_HAD_VACANT  (1u << 24) /* a subdirectory has been vacant, and may still be */
+#define UFS_FLAG_LARGE       (1u << 23) /* the directory has more than a page of names in the bucket */
+#define UFS_FLAG_FORGOTTEN   (1u << 22) /* the directory was completely listed before names were forgotten */
+#define UFS_FLAG_CHANGED     (1u << 21) /* the undated directory has changed, so cached pages cannot give its time */
+#define UFS_FLAG_STORED      (1u << 20) /* the search has left the time that the directory's marker stores */
+#define UFS_FLAG_NOTICED     (1u << 19) /* the directory's time is when we noticed a change, such as a deletion */
+#define UFS_FINGERPRINT_MASK 0xffffu    /* with UFS_FLAG_SEARCHED: directory_date_fingerprint() */
 
 /* Lookups and listings hide a vacant directory. It stays for the mounts that may have it (meta_op_import.c). */
 static inline bool is_vacant(const struct meta_inode *i)

@@ -74,7 +74,7 @@ static int revive_highest(struct run *u, uint64_t id, uint64_t seen_ns, bool is_
     put_inode(u, &dir);
     /* Mark the directory as confirmed, so that an older listing of the parent does not hide it again. */
     fresh_note(&u->m->looked_up, dir.id, seen_ns);
-    date_follow(u, &parent, NULL, true);
+    date_restart(u, &parent);
     parent.change++;
     put_inode(u, &parent);
     notice_name(u, parent.id, name);

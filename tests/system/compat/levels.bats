@@ -49,8 +49,8 @@ load ../../compat/cluster
     [ "$(c fs cat :/data/both/below)" = both/below ]
 }
 
-@test "stored directories keep their times from the bucket, and a vacant one returns with its inode" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/directories.tar.xz"
+directories_open() { # EXAMPLE
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/$1.tar.xz"
     config
     up
     # The attachment still names the bucket that has stopped.
@@ -66,4 +66,12 @@ load ../../compat/cluster
     [ "$(c fs ls -1 :/data/vacant)" = new ]
     c fs stat -o json :/data/undated | jq -r .modified | grep ^2023-11-14
     c fsck
+}
+
+@test "stored directories keep their times from the bucket, and a vacant one returns with its inode" {
+    directories_open directories
+}
+
+@test "so do directories whose rows have a fingerprint of their names" {
+    directories_open searched
 }

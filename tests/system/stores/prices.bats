@@ -77,7 +77,7 @@ epoch() {
     printf 'a/b/\t{"body": ""}\n' >>keys
     expire
     find m -type f -printf '%P\n' | LC_ALL=C sort | diff - <(grep -v body keys | LC_ALL=C sort)
-    [ "$(requests LIST)" -le $(($(periods) + 2)) ] # a/b has no object, and takes its new time from the new d9
+    [ "$(requests LIST)" -le $(($(periods) + 2)) ] # a/b takes its new time from the new d9
     expire
     find m >/dev/null
     [ "$(requests LIST)" -le "$(periods)" ]
@@ -90,9 +90,10 @@ epoch() {
 
 @test "a small directory costs one LIST, however many of its files are read" {
     data_set
+    printf '%s\n' a/README a/b/README >>keys # or else a recursive LIST for the time of "a" serves all
     count_anew
     cat m/a/b/d1/f10 m/a/b/d2/f1{0,1} m/a/b/d3/f{10..49} >/dev/null
-    [ "$(requests LIST) $(requests HEAD)" = "6 1" ] # a and a/b take their time from a/b/d8
+    [ "$(requests LIST) $(requests HEAD)" = "5 1" ]
     count_anew
     printf '%s\n' m/a/b/d4/f1{0..7} | xargs -P8 -n1 cat >/dev/null
     [ "$(requests LIST) $(requests HEAD)" = "1 0" ]

@@ -17,8 +17,9 @@ mount_second() { # [OPTION...]: the same bucket in a new cluster, at n
     CLUSTER=$CLUSTER/2 c mount :/data n
 }
 
-all_attributes() { # MOUNT
-    (cd "$1" && find . -print0 | LC_ALL=C sort -z | xargs -0 stat -c '%n %F %s %b %a %u %g %h %.9X %.9Y %.9Z %.9W')
+all_attributes() { # MOUNT: without the directories whose times depend on what a cluster has seen
+    (cd "$1" && find . -print0 | LC_ALL=C sort -z | xargs -0 stat -c '%n %F %s %b %a %u %g %h %.9X %.9Y %.9Z %.9W') |
+        grep -Ev '^\.(/older|/newest|/deep|/deep/er)? '
 }
 
 by_time() { # DIRECTORY: the oldest first
@@ -38,13 +39,14 @@ object() { # KEY SECONDS: a line of the inventory
     find "$s3_data/data" -type f | LC_ALL=C sort | awk '{ print "@" 1600000000 + NR ".25", $0 }' | xargs -L1 touch -d
     attach --param max_staleness=1s
     mount_data
-    agrees_with_listing() { other_tool compare m; }
+    agrees_with_listing() { other_tool compare m "" "$@"; }
     agrees_with_listing
     other_tool change
-    until_ok 30 agrees_with_listing
+    # Two directories have lost a name. Two others keep their names, while one below them gains one.
+    until_ok 30 agrees_with_listing older/ newest/ deep/ deep/er/
 
     mount_second --param max_staleness=1h
-    stat -c '%n %.9Y' n/{rewritten/f,deep/er,added,empty} | tr n m | diff - <(stat -c '%n %.9Y' m/{rewritten/f,deep/er,added,empty} | tr n m)
+    stat -c '%n %.9Y' n/{rewritten/f,deep/er/est,added,empty} | tr n m | diff - <(stat -c '%n %.9Y' m/{rewritten/f,deep/er/est,added,empty} | tr n m)
     all_attributes n >second
     until_ok 30 eval 'all_attributes m | diff second -'
 }
@@ -71,7 +73,7 @@ object() { # KEY SECONDS: a line of the inventory
     done
 }
 
-@test "very many sibling directories cost no request, and no listing changes a time that tar has seen" {
+@test "very many sibling directories share a request, and no listing changes a time that tar has seen" {
     for n in {100..199}; do object "many/$n/f" "$n"; done >keys
     for n in {1..9}; do object "few/$n/a/f" "$n"; done >>keys
     inventory
@@ -81,25 +83,26 @@ object() { # KEY SECONDS: a line of the inventory
     count_anew
     ls -l m/many m/few
     [ "$(requests LIST)" -le 3 ]
-    [ "$(stat -c %Y m/many/* | sort -u)" = 946684800 ]
+    [ "$(stat -c %Y m/many/*)" = "$(seq 1600000100 1600000199)" ]
     stat -c %.9Y m m/* m/*/* >before
     tar -cf all.tar m
     stat -c %.9Y m m/* m/*/* | diff before -
 }
 
-@test "a deletion changes a directory's time, and forgetting its names keeps its place" {
+@test "a deletion gives a directory the present time, which outlasts forgetting and the next listing" {
     { object old/a 1 && object old/b 2 && object new/a 3; } >keys
     inventory
     attach --param max_staleness=0
     mount_data
     ls m/old
-    before=$(stat -c %.6Y m/old)
+    began=$EPOCHSECONDS
     sed -i /old.a/d keys
-    until_ok 20 eval '[ "$(stat -c %.6Y m/old)" != "$before" ]'
+    until_ok 20 eval '[ "$(stat -c %Y m/old)" -ge "$began" ]'
     before=$(stat -c %.9Y m/old)
     c free --names -r :/data/old
-    [ "$(by_time m)" = "old new" ]
-    until_ok 20 eval 'ls m/old && [ "$(stat -c %.9Y m/old)" = "$before" ]'
+    [ "$(by_time m)" = "new old" ]
+    ls m/old
+    [ "$(stat -c %.9Y m/old)" = "$before" ]
 }
 
 @test "a mount, a bind mount and a working directory outlive their objects, and show the new ones" {

@@ -123,7 +123,7 @@ TEST(unused_files_go_without_drops_and_are_requested_from_the_store_again)
     ck_assert_int_eq(look(&g, first, "f0001"), -CV_NOT_LISTED);
     ck_assert_int_eq(SEND(&g, readdir, .inode = first + 2), -CV_NOT_LISTED);
     ck_ok(SEND(&g, getattr, .inode = first));
-    ck_assert_uint_gt(g.q.response.getattr.attr.mtime_ns, mtime_ns);
+    ck_assert_uint_eq(g.q.response.getattr.attr.mtime_ns, mtime_ns);
     ck_assert_uint_eq(forget_all(), 0);
     pass_periods(2);
     ck_assert_uint_eq(forget_all(), 3);
@@ -349,6 +349,24 @@ TEST(an_empty_file_stays_until_its_directory_has_lost_another_name)
     end();
 }
 
+TEST(a_writable_directory_stays_if_only_its_row_has_the_time_of_a_deletion)
+{
+    begin_with("s3://b", ATTACHMENT_CACHE, ATTACHMENT_WRITABLE | ATTACHMENT_WRITEBACK);
+    const uint64_t first = import(top, 2, true, false);
+    import(first, 1, false, false);
+    const struct meta_import_name gone = {.name = TEXT("f0000"), .gone = true};
+    struct meta_import what = {first, ++g.as_of_ns, &gone, 1};
+    meta_request_reset(&g.q);
+    meta_request_import(&g.q, &what);
+    ck_ok(rig_run(&g, &g.q));
+    ck_assert_uint_eq(what.removed, 1);
+    rig_commit(&g);
+    pass_periods(2);
+    ck_assert_uint_eq(forget_all(), 1);
+    ck_ok(SEND(&g, getattr, .inode = first));
+    end();
+}
+
 TEST(a_file_with_an_attribute_that_a_user_has_set_stays)
 {
     begin();
@@ -496,7 +514,10 @@ TEST(a_writable_attachment_keeps_its_changes_and_all_its_files_while_it_has_unsa
     pass_periods(2);
     ck_assert_uint_eq(forget_all(), 9);
     import(top, 10, false, true);
+    const uint64_t as_of_ns = g.as_of_ns;
+    g.as_of_ns = 0; /* or else the create asks the store whether the name is free */
     ck_ok(SEND(&g, create, .parent = top, .name = TEXT("new"), .mode = 0644, .flags = O_WRONLY));
+    g.as_of_ns = as_of_ns;
     pass_periods(2);
     ck_assert_uint_eq(forget_all(), 0);
     end();

@@ -796,8 +796,8 @@ TEST(meta_import_keeps_the_parents_of_a_quota_however_many_quotas_there_are)
     rig_fini(&g);
 }
 
-/* As version 0.6 has stored it: without a flag, and with the time at which the cluster first saw it. */
-static void invent_time(uint64_t inode, int64_t time_ns)
+/* Stores a time as 0.6 or 0.7 has done. */
+static void invent_time(uint64_t inode, int64_t time_ns, uint32_t ufs_flags)
 {
     struct meta_inode i;
     uint8_t key[META_KEY_MAX], value[META_INODE_MAX];
@@ -806,7 +806,7 @@ static void invent_time(uint64_t inode, int64_t time_ns)
     rig_flush(&g);
     ck_assert_int_eq(store_get(&g.store, META_FAMILY_inode, key_of(key, meta_key_inode(inode, key)), false, &row), 0);
     ck_assert_int_eq(meta_inode_decode(inode, key_of(row.p, (uint32_t)row.n), &i), 0);
-    i.ufs_flags = 0;
+    i.ufs_flags = ufs_flags;
     i.mtime_ns = i.atime_ns = i.ctime_ns = i.btime_ns = time_ns;
     store_put(&g.store, META_TABLE_inode, key_of(key, 8), key_of(value, meta_inode_encode(&i, value)));
     rig_crash(&g, g.log_count);
@@ -814,35 +814,31 @@ static void invent_time(uint64_t inode, int64_t time_ns)
 
 TEST(meta_import_replaces_the_time_that_an_older_version_has_invented)
 {
-    const uint64_t top = start(0);
+    const uint64_t top = start(0), year_2000_ns = 946684800 * NS_PER_S;
     ck_assert_int_eq(import_one(top, dir("d")), 0);
     const uint64_t d = inode_of(top, "d");
-    invent_time(d, 5 * HOUR);
+    /* Before version 0.7; in 0.7 undated, dated, and dated as a large directory. */
+    const uint32_t old_flags[] = {0, 1u << 29, 1u << 28, 1u << 28 | 1u << 27};
+    for (size_t n = 0; n < array_size(old_flags); n++) {
+        invent_time(d, (int64_t)year_2000_ns, old_flags[n]);
+        g.as_of_ns = 0; /* as while the store is down */
+        ck_assert_int_eq(SEND(&g, getattr, .inode = d), 0);
+        ck_assert_uint_ne(g.q.response.getattr.attr.mtime_ns, year_2000_ns);
 
-    g.as_of_ns = HOUR;
-    g.has_dates = true;
-    ck_assert_int_eq(SEND(&g, getattr, .inode = d), -CV_NOT_LISTED);
-    struct undated_directory undated;
-    ck_assert(undated_next(&g.q.unlisted.undated, &undated));
-    ck_assert(undated.inode == d && text_equal(undated.prefix, TEXT("d/")));
-    const struct dated_directory dated = {d, {.newest_ns = HOUR, .digest = 7, .names = 1, .is_known = true}};
-    last = (struct meta_import){.directory = d, .dated = {(const char *)&dated, sizeof(dated)}};
-    meta_request_reset(&g.q);
-    meta_request_import(&g.q, &last);
-    ck_assert_int_eq(rig_run(&g, &g.q), 0);
-    ck_assert_int_eq(SEND(&g, getattr, .inode = d), 0);
-    ck_assert_uint_eq(g.q.response.getattr.attr.mtime_ns, HOUR + 7000);
-
-    /* Among many siblings, the listing of the parent does it. */
-    char names[DATE_SIBLINGS_MAX][8];
-    g.as_of_ns = 0;
-    for (unsigned n = 0; n < DATE_SIBLINGS_MAX; n++) {
-        snprintf(names[n], sizeof(names[n]), "s%u", n);
-        ck_assert_int_eq(import_one(top, dir(names[n])), 0);
+        g.as_of_ns = HOUR;
+        g.has_dates = true;
+        ck_assert_int_eq(SEND(&g, getattr, .inode = d), -CV_NOT_LISTED);
+        struct undated_directory undated;
+        ck_assert(undated_next(&g.q.unlisted.undated, &undated));
+        ck_assert(undated.inode == d && text_equal(undated.prefix, TEXT("d/")));
+        const struct dated_directory dated = {
+            .inode = d, .date = {.newest_ns = HOUR, .digest = 7, .names = 1, .has_all_names = true}, .is_exact = true};
+        last = (struct meta_import){.directory = d, .dated = {(const char *)&dated, sizeof(dated)}};
+        meta_request_reset(&g.q);
+        meta_request_import(&g.q, &last);
+        ck_assert_int_eq(rig_run(&g, &g.q), 0);
+        ck_assert_int_eq(SEND(&g, getattr, .inode = d), 0);
+        ck_assert_uint_eq(g.q.response.getattr.attr.mtime_ns, HOUR + 7000);
     }
-    invent_time(d, 5 * HOUR);
-    ck_assert_int_eq(import_one(top, dir("d")), 0);
-    ck_assert_int_eq(SEND(&g, getattr, .inode = d), 0);
-    ck_assert_uint_eq(g.q.response.getattr.attr.mtime_ns, DATE_FIXED_NS);
     rig_fini(&g);
 }
