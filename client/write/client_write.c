@@ -19,6 +19,25 @@ static bool appends(const struct curvine_request *q)
     return q->flags == CURVINE_WRITE_AS_OPENED ? q->file->flags & O_APPEND : q->flags == CURVINE_WRITE_AT_END;
 }
 
+/*
+ * Returns the length of the write's data, or its error. CURVINE_ALLOCATE has no data, so it returns 0. If a mount's
+ * append has found space only for its beginning, it returns that length, as on a disk. The kernel may hide an error
+ * behind a short count, and the program would then append those bytes a second time.
+ */
+static int result_of_write(const struct client_io *io)
+{
+    const struct client_inode *in = io->inode;
+    const struct curvine_request *q = io->request;
+    const int error = io->error ? cv_error_errno(io->error) : 0;
+    const bool lacks_space = error == ENOSPC || error == EDQUOT || error == EFBIG;
+    if (lacks_space && in->cv->mount_point && q->op == CURVINE_WRITE && appends(q) && io->end) {
+        const uint64_t from = io->end - q->value.n, size = in->layout.size;
+        if (from < size && size < io->end)
+            return (int)(size - from);
+    }
+    return io->error ?: (int)q->value.n;
+}
+
 static void write_end(struct client_io *io)
 {
     struct client_inode *in = io->inode;
@@ -32,8 +51,7 @@ static void write_end(struct client_io *io)
     if (list_empty(&in->pending.writes) || (io->error && appends(io->request)))
         in->pending.size_next = in->layout.size;
     client_inode_ref(in);
-    /* A write returns the length of its data, request->value. CURVINE_ALLOCATE has no data, so it returns 0. */
-    client_io_finish(io, io->error ? io->error : (int)io->request->value.n);
+    client_io_finish(io, result_of_write(io));
     in->ops->advance(in);
     client_inode_unref(in);
 }

@@ -47,6 +47,22 @@ nearly_full() {
     done
 }
 
+# Each append begins 100 bytes before the end of a MiB, so the one that fills the cache has space for its beginning.
+@test "appends that fill the cache count exactly the bytes that are in the file" {
+    python3 - <<'END'
+import errno, os
+log = os.open("log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+counted = os.write(log, b"x" * ((1 << 20) - 100))
+try:
+    while True:
+        counted += os.write(log, b"x" * (3 << 20))
+except OSError as e:
+    assert e.errno == errno.ENOSPC, e
+os.fsync(log)
+assert os.fstat(log).st_size == counted, (os.fstat(log).st_size, counted)
+END
+}
+
 takes_no_clients() {
     local status=0
     cv --dir "$CLUSTER" --timeout 2s fs mkdir :/x 2>"$BATS_TEST_TMPDIR/said" || status=$?
