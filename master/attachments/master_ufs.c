@@ -424,7 +424,7 @@ static void check_done(struct ufs_op *op)
     if (empty)
         snprintf(c->message, sizeof(c->message), "the prefix has no objects yet");
     *op = (struct ufs_op){.deadline_ns = clock_ns() + CHECK_NS};
-    ufs_write(c->ufs, op, &(struct ufs_write){.kind = UFS_WRITE_PROBE}, probe_done);
+    ufs_write(c->ufs, op, &(struct ufs_write){.kind = UFS_WRITE_PROBE, .atomic = c->is_shared}, probe_done);
 }
 
 static void check_open(struct master_ufs_check *c)

@@ -45,6 +45,7 @@ struct master_ufs_check {
     int result;
     char message[800];
     bool is_new;               /* input: the check is for a new attachment */
+    bool is_shared;            /* input: other programs may write there too, so writes need conditions (--rw) */
     bool takes_host_settings;  /* input: try first with the settings of the leader's environment */
     struct rec_freeze *freeze; /* the freeze to begin, or NULL; the check sets its versions and time */
     uint64_t deadline_ns;      /* for a freeze; 0: a few seconds, so that a mistyped endpoint is reported soon */

@@ -82,6 +82,8 @@ static int check_of_update(struct net_request *q)
         const bool writes = meta_access_writes(&row, m->flags);
         r = writes && row.freeze_state ? -CV_FROZEN : meta_params_merge(&row, &m->params, &texts, &params);
         r = r < 0 ? r : master_ufs_check_new(row.uri, &params, writes, &q->check);
+        if (r == 0)
+            q->check->is_shared = row.mode == ATTACHMENT_CACHE;
         texts.n = 0;
         if (r == 0 && (r = meta_params_merge(&row, &(struct wire_list){0}, &texts, &params)) == 0)
             master_params_guard_api(q->check, &params);
@@ -145,6 +147,8 @@ static int preflight(struct net_request *q)
         net_schedule(q);
         return 0;
     }
+    if (q->op == MASTER_OP_attachment_add)
+        q->check->is_shared = m->mode == ATTACHMENT_CACHE;
     decide_identity(q);
     if (q->check->result < 0) {
         refuse_attachment(q, q->check);

@@ -36,7 +36,7 @@ struct probe {
     struct ufs_op *op, step;
     unsigned at, enforced;
     int result;
-    bool cancelled, cleans;
+    bool cancelled, cleans, needs_conditions;
     bool written;  /* the probe's test object may exist in the store */
     bool in_doubt; /* the store may still execute a PUT, even after our DELETE */
     char key[sizeof(UFS_HIDDEN) + 32];
@@ -124,11 +124,14 @@ static void probe_end(struct probe *p, int result)
                      : ". That includes O_EXCL. With --rw, exclusive renames are refused: if no other program commits "
                        "here, give --param "
                        "exclusive=look");
-    if (result == 0 && op->ufs->only_creates && !op->ufs->keeps_versions && !*ufs_param(op->ufs, "conditions")) {
+    const bool is_unsafe = op->ufs->only_creates || (p->needs_conditions && !(p->enforced & UFS_ENFORCES_PUT));
+    if (result == 0 && is_unsafe && !op->ufs->keeps_versions && !*ufs_param(op->ufs, "conditions")) {
         snprintf(
             op->message, sizeof(op->message),
             "the service has no If-Match, so what another program writes to a key during our upload of that key would "
-            "be lost: turn on the bucket's versioning, or accept this with --param conditions=%s",
+            "be lost: %s, or accept this with --param conditions=%s",
+            op->ufs->only_creates ? "turn on the bucket's versioning"
+                                  : "give --mode fs if no other program writes here",
             ufs_enforced_names[p->enforced]);
         result = -EOPNOTSUPP;
     }
@@ -248,6 +251,7 @@ void ufs_write(struct ufs *u, struct ufs_op *op, const struct ufs_write *w, void
     op->state = p;
     op->cancel = probe_cancel;
     p->op = op;
+    p->needs_conditions = w->atomic && has_conditions(u);
     p->enforced = u->only_creates ? UFS_ENFORCES_CREATE : UFS_ENFORCES_PUT | UFS_ENFORCES_DELETE;
     snprintf(p->key, sizeof(p->key), UFS_HIDDEN "probe-%016" PRIx64, random_u64());
     if (!w->expect)

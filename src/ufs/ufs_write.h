@@ -120,6 +120,7 @@ enum ufs_write_kind {
     UFS_WRITE_SWEEP,
     /* Tests that we may write and delete: creates and removes an object that listings hide. op->message may get a
      * remark. A failed or cancelled probe still removes the object, which can take a few seconds; ufs_close() does not.
+     * With atomic, it fails with -EOPNOTSUPP if the store ignores conditions, unless the parameter "conditions" is given.
      * With expect, it tests that COMPLETE enforces such a condition, and otherwise fails with -CV_NO_CONDITIONS. */
     UFS_WRITE_PROBE,
 

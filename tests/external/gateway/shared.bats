@@ -143,7 +143,7 @@ directory_loses_race() { # WAY OUTCOME OPTION...
     s3_start_any data
     s3_proxy --count 9999 --ignore-conditions
     up
-    run -0 attach --rw
+    run -0 attach --rw --param conditions=none
     [[ $output == *O_EXCL* ]]
     mount_data
     mkdir -p m/temporary m/_temporary/task m/_delta_log
@@ -159,7 +159,7 @@ directory_loses_race() { # WAY OUTCOME OPTION...
 @test "a store without conditions refuses what may be a commit, and takes mv and the output of jobs" {
     s3_start_any data alone
     s3_proxy --count 9999 --ignore-conditions
-    attach --rw
+    attach --rw --param conditions=none
     mount_data
     echo ours >m/temporary
     attached commit_by link commit ENOTSUP
@@ -174,7 +174,7 @@ directory_loses_race() { # WAY OUTCOME OPTION...
     c fs mv -n :/data/moved :/data/_temporary/part-0
     c fs mv -n :/data/_temporary/part-0 :/data/part-0
     [ "$(s3_get data part-0)" = ours ]
-    c mount s3://alone :/alone --rw "${s3_params[@]}" --param exclusive=look
+    c mount s3://alone :/alone --rw "${s3_params[@]}" --param conditions=none --param exclusive=look
     c fs put m/part-0 :/alone/a
     c fs mv -n :/alone/a :/alone/commit
 }

@@ -43,7 +43,7 @@ setup_file() {
 @test "a store that ignores conditions gets none" {
     s3_start_any data
     s3_proxy --count 9999 --ignore-conditions
-    attach --rw
+    attach --rw --param conditions=none
     attached commit 501
 }
 

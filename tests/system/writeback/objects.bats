@@ -89,6 +89,25 @@ PROTECTED=('x-amz-server-side-encryption: aws:kms' 'x-amz-server-side-encryption
     s3_curl "data/tagged?tagging=" | grep blue
 }
 
+@test "--rw refuses a store without conditional writes, unless the user accepts that" {
+    mock_start s3
+    up
+    for uri in gs://data oss://data; do
+        place=("${s3_params[@]}" --param addressing=path)
+        run -1 c mount --rw $uri :/rw "${place[@]}"
+        has "accept this with --param conditions="
+        c mount --mode fs $uri :/fs "${place[@]}"
+        c mount --rw $uri :/rw "${place[@]}" --param conditions=none
+        for path in :/fs :/rw; do c umount $path; done
+    done
+    echo x >x
+    plant x x
+    c mount gs://data :/read "${s3_params[@]}"
+    run -1 c mount update --rw :/read
+    has "accept this with --param conditions="
+    c mount update --rw :/read --param conditions=none
+}
+
 @test "a default attachment shows the symlinks and modes that Curvine has stored, and samples any other bucket" {
     seq -f data/%04g 300 >objects
     mock_start s3 --objects objects
