@@ -116,10 +116,11 @@ struct cvfs_request {
     struct {
         _Atomic uint64_t inode, offset, end;
         _Atomic uint8_t state;
-    } locked;         /* the pages that the request keeps locked: cvfs_locked.c */
-    uint8_t first;    /* the buffer for the one byte that an open reads to check that the file is readable */
-    uint64_t scratch; /* for the handler's use: the flags of an OPEN, the offset of a READDIR, ... */
-    uint64_t requested_ns;
+    } locked;              /* the pages that the request keeps locked: cvfs_locked.c */
+    uint8_t first;         /* the buffer for the one byte that an open reads to check that the file is readable */
+    uint64_t scratch;      /* for the handler's use: the flags of an OPEN, the offset of a READDIR, ... */
+    uint64_t requested_ns; /* when a page of names was requested; since when a short READ is held */
+    void (*read_again)(struct cvfs_request *r); /* fetches the data of a short READ anew */
     bool as_root; /* the request is sent as root, since the kernel would run it whatever the caller's rights */
 
     struct curvine_caller caller;
@@ -341,7 +342,7 @@ static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
 void cvfs_reply_error(struct cvfs_request *r, int code);
 void cvfs_reply_data(struct cvfs_request *r, const void *p, size_t n); /* p must be readable: see cvfs_ops_read.c */
 /* Responds to a READ with fewer bytes than it requested, from r's slot. The kernel takes that as the end of the
- * file: see cvfs_eof.h. */
+ * file: see cvfs_eof.h. It may call r->read_again instead. */
 void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n);
 void cvfs_reply_none(struct cvfs_request *r); /* r needs no response, or already has one */
 void cvfs_reply_vector(struct cvfs_request *r, const struct iovec *v, unsigned count);

@@ -59,6 +59,12 @@ static bool mounted_at(const char *point, char *source, size_t source_size, char
     return found;
 }
 
+bool cvfs_mount_is_at(const char *point)
+{
+    char source[512], type[64];
+    return mounted_at(point, source, sizeof(source), type, sizeof(type)) && strcmp(type, "fuse.curvine") == 0;
+}
+
 /* Does systemd, or another automounter, wait there for our mount (x-systemd.automount)? Then we must not look into the
  * directory, and treat it as empty. */
 static bool is_awaited(const char *point)
@@ -138,8 +144,8 @@ static int check_point(const struct cvfs_mount_options *o)
  * moment. */
 static bool is_dying(const char *point)
 {
-    char source[512], type[64], *full cleanup(freep) = realpath(point, NULL);
-    if (full && (!mounted_at(full, source, sizeof(source), type, sizeof(type)) || strcmp(type, "fuse.curvine") != 0))
+    char *full cleanup(freep) = realpath(point, NULL);
+    if (full && !cvfs_mount_is_at(full))
         return false;
     nanosleep(&(struct timespec){.tv_nsec = DYING_MS * 1000000l}, NULL);
     return is_dead(point);

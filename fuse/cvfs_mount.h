@@ -28,6 +28,9 @@ int cvfs_mount_given_fd(const char *point);
  * -EBADF, -EINVAL. */
 int cvfs_mount_check_given(int fd, const struct cvfs_options *options);
 
+/* Returns whether the topmost mount at this absolute path is one of Curvine. It does not access that mount. */
+bool cvfs_mount_is_at(const char *point);
+
 /* Checks the mount point. A dead mount there is acceptable. Changes nothing; logs the reason of a refusal.
  * Errors: -ENOENT, -ENOTDIR; -EBUSY something of ours is mounted there; -ENOTEMPTY. */
 int cvfs_mount_check(const struct cvfs_mount_options *options);

@@ -31,6 +31,7 @@ void cvfs_eof_may_reach(struct cvfs_eof *e, uint64_t size)
     e->size_max = max(e->size_max, size);
     e->size_sent = max(e->size_sent, size);
     e->probe_max = max(e->probe_max, size);
+    e->found_max = max(e->found_max, size);
 }
 
 bool cvfs_eof_report_size(struct cvfs_eof *e, uint64_t size)
@@ -116,21 +117,41 @@ void cvfs_eof_probe_begin(struct cvfs_eof *e)
     e->probe_max = e->raising;
 }
 
+/* Replaces the upper bound of the kernel's size with one that a probe has shown. */
+static void set_size_max(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
+{
+    if (size < e->size_max)
+        e->old_reads_until_ns = now_ns + OLD_READS_NS;
+    e->size_max = size;
+    e->written_max = min(e->written_max, size);
+}
+
 bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
 {
     if (!e->probing)
         return true;
     e->probing = false;
     size = max(size, e->probe_max);
-    if (size < e->size_max)
-        e->old_reads_until_ns = now_ns + OLD_READS_NS;
-    e->size_max = size;
-    e->written_max = min(e->written_max, size);
+    set_size_max(e, size, now_ns);
     return size <= e->probe_goal && e->probe_goal != CVFS_EOF_NONE;
 }
 
-void cvfs_eof_found(struct cvfs_eof *e, uint64_t size)
+void cvfs_eof_find_begin(struct cvfs_eof *e, uint64_t now_ns)
 {
+    e->finds_all = now_ns >= e->callers_until_ns;
+    e->found_max = e->raising;
+}
+
+void cvfs_eof_responded(struct cvfs_eof *e, uint64_t now_ns)
+{
+    e->callers_until_ns = now_ns + CVFS_STALL_NS;
+    e->finds_all = false;
+}
+
+void cvfs_eof_found(struct cvfs_eof *e, uint64_t size, uint64_t now_ns)
+{
+    if (e->finds_all && !e->truncating)
+        return set_size_max(e, max(size, e->found_max), now_ns);
     if (e->size_max == CVFS_EOF_UNKNOWN)
         e->size_max = max(e->probe_max, e->written_max);
     e->size_max = max(e->size_max, size);

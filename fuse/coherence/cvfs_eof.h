@@ -4,8 +4,8 @@
  * (*padding*) when a READ returns fewer bytes than it requested (a *short READ*), and only its idea of the file's size
  * hides them from programs. When another host changes the size, that can fail in two ways (fs/fuse/file.c and inode.c):
  *
- *  1. The kernel's size is too large. So we refuse a short READ until a helper process, the probe, has lowered that
- *     size (cvfs_size.h).
+ *  1. The kernel's size is too large. So a short READ waits until a helper process, the probe, has lowered that size
+ *     (cvfs_size.h). A read-ahead is refused instead, since the kernel then repeats it for one page.
  *  2. New attributes raise the size before the kernel drops its pages (fuse_change_attributes). So their size must not
  *     reach into the padding.
  *
@@ -58,6 +58,11 @@ struct cvfs_eof {
      * less. */
     uint64_t probe_max;
     uint64_t probe_goal; /* the true size, as last seen during the probe (cvfs_probe.h), or CVFS_EOF_NONE */
+    uint64_t found_max;  /* as probe_max, for the probe that only reads the kernel's size */
+    /* Until this time, the caller of a request that has its response may still wake up and set the kernel's size. */
+    uint64_t callers_until_ns;
+    bool finds_all;      /* no such caller has existed since the probe that reads the kernel's size began */
+    uint32_t prober_tid; /* the probe that is about to take the file's lock; 0: none */
     uint64_t truncation; /* the number of the last request that truncates */
     bool drop_queued;    /* an invalidation of the zero-filled pages is queued */
     bool dropping, truncating;
@@ -114,8 +119,13 @@ void cvfs_eof_raise_end(struct cvfs_eof *e);
 void cvfs_eof_probe_begin(struct cvfs_eof *e);
 bool cvfs_eof_probe_end(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
 
-/* Notes the kernel's size, as a probe (cvfs_probe.h) has read it without waiting for writes or truncations. */
-void cvfs_eof_found(struct cvfs_eof *e, uint64_t size);
+/* Call these before and after a probe (cvfs_probe.h) that reads the kernel's size without waiting for writes or
+ * truncations. A lower size counts only if all calls of this host had returned when it began. */
+void cvfs_eof_find_begin(struct cvfs_eof *e, uint64_t now_ns);
+void cvfs_eof_found(struct cvfs_eof *e, uint64_t size, uint64_t now_ns);
+
+/* Notes that a call of this host gets a response from which the kernel may take a size. */
+void cvfs_eof_responded(struct cvfs_eof *e, uint64_t now_ns);
 
 /* Decides whether a READ into the page cache may return fewer bytes than it requested. Returns 0: respond before
  * unlocking the node. Errors: -EINTR the kernel's size may be too large, so refuse the READ with that. */

@@ -52,6 +52,7 @@ int cvfs_nodes_init(struct cvfs_nodes *n)
         pthread_mutex_init(&s->lock, NULL);
         pthread_cond_init(&s->raised, NULL);
         list_init(&s->writes);
+        s->callers_until_ns = clock_ns() + CVFS_STALL_NS; /* for the last responses of a previous daemon */
         s->buckets = calloc(BUCKETS_MIN, sizeof(struct cvfs_node *));
         s->bucket_count = s->buckets ? BUCKETS_MIN : 0;
         s->sizes = calloc(n->size_sets, SIZE_WAYS * sizeof(*s->sizes));
@@ -179,8 +180,10 @@ int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32
         bool changed_unnoticed = node->both && !both(flags) && attr->blocks < attr->size / 512;
         node->has_older_pages |= node->version != attr->version && !(attr->flags & CURVINE_READ_ONLY);
         *ret_keep = node->version && node->version == attr->version && !changed_unnoticed && !node->has_older_pages;
-        if (first_reader)
+        if (first_reader) {
             cvfs_eof_init(node->eof, attr->size, *ret_keep);
+            node->eof->callers_until_ns = s->callers_until_ns;
+        }
         if (first_reader && !(flags & O_CREAT)) /* the kernel always takes the attributes of a CREATE */
             node->eof->size_max = max(attr->size, *size_max_of(n, attr->inode));
         if (!node->readers)
@@ -255,6 +258,7 @@ int32_t cvfs_node_close(struct cvfs_nodes *n, uint64_t inode, uint32_t flags)
     (*at)->readers -= (flags & O_ACCMODE) != O_WRONLY;
     if (!(*at)->readers && (*at)->eof) {
         *size_max_of(n, inode) = (*at)->eof->size_max;
+        s->callers_until_ns = max(s->callers_until_ns, (*at)->eof->callers_until_ns);
         free(take((*at)->eof));
     }
     if (--(*at)->opens == 0) {
@@ -350,11 +354,37 @@ void cvfs_node_report_size(struct cvfs_nodes *n, uint64_t inode, uint64_t size)
     *size_max = max(*size_max, size);
 }
 
+/* As cvfs_eof_updated(), but e is NULL if the file has no reader. Call under the shard's lock. */
+static void note_updated(struct cvfs_node_shard *s, struct cvfs_eof *e, struct cvfs_call call)
+{
+    const uint64_t now = clock_ns();
+    if (e) {
+        cvfs_eof_updated(e, call, now);
+        cvfs_eof_responded(e, now);
+    } else {
+        s->callers_until_ns = now + CVFS_STALL_NS;
+    }
+}
+
 void cvfs_node_updated(struct cvfs_nodes *n, uint64_t inode)
+{
+    note_updated(shard_of(n, inode), cvfs_node_lock(n, inode), (struct cvfs_call){0});
+    cvfs_node_unlock(n, inode);
+}
+
+void cvfs_node_caller_has_lock(struct cvfs_nodes *n, uint64_t inode)
 {
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
     if (e)
-        cvfs_eof_updated(e, (struct cvfs_call){0}, clock_ns());
+        e->callers_until_ns = 0;
+    cvfs_node_unlock(n, inode);
+}
+
+void cvfs_node_refreshed(struct cvfs_nodes *n, uint64_t inode, uint32_t tid)
+{
+    struct cvfs_eof *e = cvfs_node_lock(n, inode);
+    if (e && tid && tid == e->prober_tid)
+        e->callers_until_ns = e->prober_tid = 0;
     cvfs_node_unlock(n, inode);
 }
 
@@ -432,12 +462,11 @@ void cvfs_node_unlock(struct cvfs_nodes *n, uint64_t inode)
 void cvfs_node_wrote(struct cvfs_nodes *n, uint64_t inode, uint64_t end, struct cvfs_call call)
 {
     struct cvfs_eof *e = cvfs_node_lock(n, inode);
-    if (e) {
+    if (e)
         cvfs_eof_wrote(e, end);
-        cvfs_eof_updated(e, call, clock_ns());
-    } else {
+    else
         cvfs_node_report_size(n, inode, end);
-    }
+    note_updated(shard_of(n, inode), e, call);
     cvfs_node_unlock(n, inode);
 }
 
@@ -512,10 +541,9 @@ void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, uint32_t caller, 
         node->truncator = overlaps ? 0 : caller;
         node->truncated_by_ns = now + CVFS_STALL_NS;
     }
-    if (e) {
+    if (e)
         e->truncating = node->truncations;
-        cvfs_eof_updated(e, (struct cvfs_call){0}, now);
-    }
+    note_updated(shard_of(n, inode), e, (struct cvfs_call){0});
     if (e && attr)
         cvfs_eof_truncated(e, attr->size, now);
     if (attr) /* of overlapping truncations, the kernel keeps the size of the caller that wakes up last */

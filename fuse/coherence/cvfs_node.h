@@ -50,6 +50,7 @@ struct cvfs_nodes {
         struct cvfs_node **buckets;
         struct cvfs_size_row *sizes;
         uint32_t bucket_count, count, idle;
+        uint64_t callers_until_ns; /* cvfs_eof.callers_until_ns, for all files of the shard that have no reader */
         _Atomic uint32_t removed, uncached; /* counts of the entries for removed and for uncached directories */
         struct list writes;                 /* the running writes through the page cache (struct cvfs_page_write) */
         _Atomic uint32_t write_count;
@@ -106,6 +107,11 @@ void cvfs_node_doubt_size(struct cvfs_nodes *n, uint64_t inode);
 /* Notes that a call of this host is getting its response, after which the kernel updates the file's attributes
  * (cvfs_eof.h). */
 void cvfs_node_updated(struct cvfs_nodes *n, uint64_t inode);
+
+/* Notes that the caller of a request holds the file's lock alone. So the earlier calls that set its size have returned. */
+void cvfs_node_caller_has_lock(struct cvfs_nodes *n, uint64_t inode);
+/* Notes that this thread requests the file's attributes. A probe does so under the file's lock (cvfs_probe.c). */
+void cvfs_node_refreshed(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
 
 /* Notes that this caller makes another request, so its truncation or read has returned. */
 void cvfs_node_returned(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);

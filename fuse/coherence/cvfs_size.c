@@ -3,6 +3,7 @@
  * when a READ may return fewer bytes than requested. cvfs_size.h has the design. */
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -15,23 +16,31 @@
 #define FOR_READS 0 /* the thread that serves only READs, since the other threads' probes may wait for a READ's pages */
 #define TRIES     8 /* the most probes for one file; each further change can make the kernel ignore a probe's size */
 #define POLL_NS   (5 * NS_PER_MS)
-#define WAIT_NS   NS_PER_S /* the longest wait for a probe; well within a lease */
+#define WAIT_NS   NS_PER_S            /* the longest wait for a probe; well within a lease */
+#define HOLD_NS   (2 * CVFS_STALL_NS) /* the longest wait of a READ; other hosts' changes of its file wait too */
+#define PAUSE_NS  (50 * NS_PER_MS)    /* the longest pause before a held READ checks the kernel's size again */
+
+/* Without probes, a file bypasses the page cache if it has at most this size, or has changed within this time. */
+#define DIRECT_BYTES (128u << 10)
+#define DIRECT_NS    (60 * NS_PER_S)
 
 struct job {
     struct list link;
     uint64_t inode;
     bool *done;                   /* the flag of a thread that waits for the job, or NULL */
     struct cvfs_request *request; /* the request that waits for this job; may be NULL */
+    bool is_urgent;               /* a READ is held until the size is lower */
 };
 
 /* Returns the inode of the probe with this name, or 0. The name is then used up. */
-static uint64_t take_name(struct cvfs_sizes *s, const char *name)
+static uint64_t take_name(struct cvfs_sizes *s, const char *name, enum cvfs_probe_kind *ret_kind)
 {
     uint64_t inode = 0;
     pthread_mutex_lock(&s->lock);
     for (struct cvfs_size_thread *t = s->threads; t < s->threads + CVFS_PROBES; t++)
         if (strcmp(t->question.name, name) == 0) {
             inode = t->inode;
+            *ret_kind = t->kind;
             t->question.name[0] = '\0';
         }
     pthread_mutex_unlock(&s->lock);
@@ -39,10 +48,11 @@ static uint64_t take_name(struct cvfs_sizes *s, const char *name)
 }
 
 /* Resolves a probe's random name to its inode, and invalidates that inode. The kernel then ignores this lookup's
- * attributes, and all that it has requested before. */
-uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
+ * attributes, and all that it has requested before. A probe that lowers the size by its lookup invalidates nothing. */
+uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name, uint32_t tid)
 {
-    const uint64_t inode = take_name(&fs->sizes, name);
+    enum cvfs_probe_kind kind = CVFS_PROBE_FINDS;
+    const uint64_t inode = take_name(&fs->sizes, name, &kind);
     const struct {
         struct fuse_out_header head;
         struct fuse_notify_inval_inode_out what;
@@ -51,7 +61,9 @@ uint64_t cvfs_size_look_up(struct cvfs *fs, const char *name)
     /* If the probe is late, a short READ may already be lowering the kernel's size of the file, and an invalidation
      * would disturb that. Then the probe's lookup fails. */
     const bool is_lowering = e && cvfs_eof_is_lowering(e, clock_ns());
-    if (e && !is_lowering) {
+    if (e && kind == CVFS_PROBE_REFRESHES)
+        e->prober_tid = tid;
+    if (e && !is_lowering && kind != CVFS_PROBE_REFRESHES_UNLOCKED) {
         cvfs_eof_invalidated(e, clock_ns());
         (void)!write(fs->config.fd, &out, sizeof(out));
     }
@@ -82,18 +94,19 @@ static bool is_paused(struct cvfs_size_thread *t)
     return paused;
 }
 
-static int64_t probe_size(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
+static int64_t probe_size(struct cvfs_size_thread *t, struct cvfs_probe *probes, enum cvfs_probe_kind kind)
 {
-    struct cvfs_probe_question q = {.refreshes = refreshes};
+    struct cvfs_probe_question q = {.refreshes = kind == CVFS_PROBE_REFRESHES};
     int64_t size = -EBUSY;
     /* A second probe would wait for the same lock, and other files need the process. */
-    if (refreshes && waits_for(probes, t->inode))
+    if (q.refreshes && waits_for(probes, t->inode))
         return size;
     for (size_t i = 0; i < CVFS_PROBES && (size == -EBUSY || size == -ECHILD); i++) {
         snprintf(q.name, sizeof(q.name), "%-*s%016llx%016llx", CVFS_PROBE_NAME - 32, CVFS_PROBE_PROGRAM,
                  (unsigned long long)random_u64(), (unsigned long long)random_u64());
         pthread_mutex_lock(&t->fs->sizes.lock);
         t->question = q;
+        t->kind = kind;
         pthread_mutex_unlock(&t->fs->sizes.lock);
         if (is_paused(t))
             break;
@@ -101,7 +114,7 @@ static int64_t probe_size(struct cvfs_size_thread *t, struct cvfs_probe *probes,
         if (size == -ETIMEDOUT)
             probes[i].inode = t->inode;
     }
-    return take_name(&t->fs->sizes, q.name) && size >= 0 ? -EXDEV : size;
+    return take_name(&t->fs->sizes, q.name, &kind) && size >= 0 ? -EXDEV : size;
 }
 
 static bool has_path(const struct cvfs *fs)
@@ -112,6 +125,25 @@ static bool has_path(const struct cvfs *fs)
 bool cvfs_size_is_unreachable(const struct cvfs *fs)
 {
     return fs->sizes.has_failed || !has_path(fs);
+}
+
+/* Returns whether the mount was detached or covered. A probe would find that out only at the first truncation. */
+static bool is_gone(struct cvfs *fs)
+{
+    struct pollfd change = {.fd = fs->sizes.mounts_fd, .events = POLLPRI};
+    if (poll(&change, 1, 0) > 0)
+        fs->sizes.is_gone = !cvfs_mount_is_at(fs->state->point);
+    return fs->sizes.is_gone;
+}
+
+bool cvfs_size_reads_directly(struct cvfs *fs, const struct curvine_attr *attr, uint32_t flags)
+{
+    /* An older kernel would refuse a shared mapping of such a file. */
+    if (!(fs->features & CVFS_DIRECT_IO_ALLOW_MMAP) || fs->sizes.is_old_kernel)
+        return false;
+    return (flags & O_ACCMODE) == O_RDONLY && !(attr->flags & CURVINE_READ_ONLY) &&
+           (attr->size <= DIRECT_BYTES || attr->ctime_ns + DIRECT_NS > clock_wall_ns()) &&
+           (cvfs_size_is_unreachable(fs) || is_gone(fs));
 }
 
 /* Does the caller of this request hold the lock of the file, or that of the root? */
@@ -156,12 +188,12 @@ static bool has_slow_request(struct cvfs *fs, uint64_t inode)
 
 /* Returns the kernel's size of the file, or an error, and notes whether probes reach the mount. A timeout of a
  * refreshing probe proves nothing, since it may only have waited for the file's lock. */
-static int64_t probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool refreshes)
+static int64_t probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, enum cvfs_probe_kind kind)
 {
     struct cvfs_sizes *s = &t->fs->sizes;
-    const int64_t size = has_path(t->fs) ? probe_size(t, probes, refreshes) : -EXDEV;
+    const int64_t size = has_path(t->fs) ? probe_size(t, probes, kind) : -EXDEV;
     const bool is_late = size == -ETIMEDOUT || size == -EBUSY || size == -EINTR;
-    if (!is_late || !refreshes)
+    if (!is_late || kind == CVFS_PROBE_FINDS)
         s->has_failed = size < 0;
     if (size < 0 && !is_late && !atomic_exchange(&s->has_warned, true))
         log_info("cv-fuse cannot reach its own mount point, so the first read of a file's end after a truncation can "
@@ -172,8 +204,8 @@ static int64_t probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool
 }
 
 /* Lowers the kernel's size of the thread's file by a probe (cvfs_probe.h). Returns whether the kernel has ignored the
- * new size. */
-static bool lower_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
+ * new size. is_urgent: do without the file's lock if a slow call has that. */
+static bool lower_size(struct cvfs_size_thread *t, struct cvfs_probe *probes, bool is_urgent)
 {
     struct cvfs_nodes *nodes = &t->fs->nodes;
     struct cvfs_eof *e = cvfs_node_lock(nodes, t->inode);
@@ -183,7 +215,10 @@ static bool lower_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
     if (!e)
         return false;
 
-    const int64_t size = probe(t, probes, true);
+    const int64_t size =
+        is_urgent && has_slow_request(t->fs, t->inode) ? -EBUSY : probe(t, probes, CVFS_PROBE_REFRESHES);
+    if (is_urgent && (size == -ETIMEDOUT || size == -EBUSY))
+        probe(t, probes, CVFS_PROBE_REFRESHES_UNLOCKED);
 
     e = cvfs_node_lock(nodes, t->inode);
     if (e && size < 0)
@@ -231,6 +266,16 @@ static bool holds_truncation_up(const struct cvfs_request *r)
            clock_ns() < cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode);
 }
 
+/* Waiting helps if a probe or this host's truncation will lower the kernel's size, or if the file has grown again. */
+bool cvfs_size_holds_read(struct cvfs_request *r, const struct cvfs_eof *e)
+{
+    const bool may_be_repeated = ((const struct fuse_read_in *)r->arg)->size > (uint32_t)getpagesize();
+    if (may_be_repeated || end_of(r) >= e->size_max)
+        return false;
+    return clock_ns() < r->requested_ns + HOLD_NS &&
+           (!cvfs_size_is_unreachable(r->fs) || e->truncating || end_of(r) < curvine_file_size(r->handle->file));
+}
+
 bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e)
 {
     /* A READ that is newer than the last truncation shows that its thread's earlier call has returned. That does not
@@ -240,7 +285,7 @@ bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e)
     if (holds_truncation_up(r))
         return false;
     return awaits_truncation(r) || e->size_max == CVFS_EOF_UNKNOWN || cvfs_eof_is_lowering(e, clock_ns()) ||
-           must_lower(r, e);
+           must_lower(r, e) || cvfs_size_holds_read(r, e);
 }
 
 /* Reads the kernel's size of the file by a probe. Unlike lower_size(), this does not wait for the file's lock, whose
@@ -248,16 +293,18 @@ bool cvfs_size_delays_read(struct cvfs_request *r, struct cvfs_eof *e)
 static void find_size(struct cvfs_size_thread *t, struct cvfs_probe *probes)
 {
     struct cvfs_nodes *nodes = &t->fs->nodes;
-    cvfs_node_lock(nodes, t->inode);
+    struct cvfs_eof *e = cvfs_node_lock(nodes, t->inode);
     const uint64_t truncated_by_ns = cvfs_node_truncated_by_ns(nodes, t->inode);
+    if (e)
+        cvfs_eof_find_begin(e, clock_ns());
     cvfs_node_unlock(nodes, t->inode);
 
-    const int64_t size = probe(t, probes, false);
+    const int64_t size = probe(t, probes, CVFS_PROBE_FINDS);
 
-    struct cvfs_eof *e = cvfs_node_lock(nodes, t->inode);
+    e = cvfs_node_lock(nodes, t->inode);
     const bool is_current = e && size >= 0 && truncated_by_ns == cvfs_node_truncated_by_ns(nodes, t->inode);
     if (is_current && (!truncated_by_ns || (uint64_t)size <= e->size_sent || clock_ns() >= truncated_by_ns)) {
-        cvfs_eof_found(e, (uint64_t)size);
+        cvfs_eof_found(e, (uint64_t)size, clock_ns());
         cvfs_node_truncation_followed(nodes, t->inode);
     }
     cvfs_node_unlock(nodes, t->inode);
@@ -274,9 +321,27 @@ static bool read_must_wait(struct cvfs_request *r)
     return holds;
 }
 
+static struct job *queue(struct cvfs_sizes *s, const struct job *what);
+
+/* Has another thread lower the size for a held READ, and gives it some time. The pauses grow, since the next check of
+ * the size makes the kernel ignore the attributes of a probe that is still under way. */
+static void lower_for_read(struct cvfs_size_thread *t, struct cvfs_request *r)
+{
+    const struct cvfs_eof *e = cvfs_node_lock(&t->fs->nodes, t->inode);
+    const bool is_held = e && cvfs_size_holds_read(r, e);
+    cvfs_node_unlock(&t->fs->nodes, t->inode);
+    if (!is_held)
+        return;
+    if (!cvfs_size_is_unreachable(t->fs))
+        queue(&t->fs->sizes, &(struct job){.inode = t->inode, .is_urgent = true});
+    const uint64_t now = clock_ns();
+    thread_sleep(&t->thread, now + min(NS_PER_MS + (now - r->requested_ns) / 2, (uint64_t)PAUSE_NS));
+}
+
 static void delay_read(struct cvfs_size_thread *t, struct cvfs_probe *probes, struct cvfs_request *r)
 {
-    const uint64_t until_ns = r->start_ns + 2 * CVFS_STALL_NS;
+    const uint64_t until_ns = r->start_ns + HOLD_NS;
+    lower_for_read(t, r);
     find_size(t, probes);
     while (read_must_wait(r) && clock_ns() < until_ns && !is_paused(t) &&
            thread_sleep(&t->thread, clock_ns() + NS_PER_MS))
@@ -321,7 +386,7 @@ static void do_job(struct cvfs_size_thread *t, struct cvfs_probe *probes, const 
         return delay_read(t, probes, j->request);
     if (j->request)
         wait_for_late_probe(t, probes, j->request);
-    for (int i = 0; i < TRIES && lower_size(t, probes); i++)
+    for (int i = 0; i < TRIES && lower_size(t, probes, j->is_urgent); i++)
         ;
 }
 
@@ -411,6 +476,7 @@ static struct job *join_queued_job(struct cvfs_sizes *s, const struct job *what)
         struct job *j = list_entry(e, struct job, link);
         if (j->inode == what->inode && !j->request && !(j->done && what->done)) {
             j->done = j->done ?: what->done;
+            j->is_urgent |= what->is_urgent;
             return j;
         }
     }
@@ -444,6 +510,12 @@ void cvfs_size_lower_soon(struct cvfs *fs, uint64_t inode)
     if (cvfs_node_lock(&fs->nodes, inode))
         queue(&fs->sizes, &(struct job){.inode = inode});
     cvfs_node_unlock(&fs->nodes, inode);
+}
+
+bool cvfs_size_check_read(struct cvfs_request *r, void (*then)(struct cvfs_request *r))
+{
+    r->then = then;
+    return queue(&r->fs->sizes, &(struct job){.inode = r->handle->inode, .request = r});
 }
 
 void cvfs_size_check(struct cvfs_request *r, uint64_t inode, void (*then)(struct cvfs_request *r))
@@ -480,6 +552,7 @@ void cvfs_size_lower(struct cvfs *fs, uint64_t inode, bool (*is_awaited)(struct 
 void cvfs_sizes_init(struct cvfs *fs)
 {
     fs->sizes = (struct cvfs_sizes){.is_old_kernel = !kernel_is_at_least(5, 16),
+                                    .mounts_fd = open("/proc/self/mounts", O_RDONLY | O_CLOEXEC),
                                     .lock = PTHREAD_MUTEX_INITIALIZER,
                                     .finished = PTHREAD_COND_INITIALIZER};
     list_init(&fs->sizes.jobs);
@@ -513,4 +586,9 @@ void cvfs_sizes_stop(struct cvfs *fs)
     cvfs_sizes_pause(fs, CVFS_PROBE_NONE);
     for (size_t i = 0; i < CVFS_PROBES; i++)
         thread_join(&fs->sizes.threads[i].thread);
+}
+
+void cvfs_sizes_fini(struct cvfs *fs)
+{
+    close_fd(take_fd(fs->sizes.mounts_fd));
 }

@@ -236,6 +236,7 @@ struct cvfs *cvfs_free(struct cvfs *fs)
         free(b);
     }
     cvfs_channel_fini(fs);
+    cvfs_sizes_fini(fs);
     cvfs_nodes_fini(&fs->nodes);
     cvfs_plain_fini(&fs->plain);
     cvfs_ahead_fini(&fs->ahead);

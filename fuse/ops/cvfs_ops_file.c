@@ -145,8 +145,8 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
         return error;
     }
     cvfs_note_plain(fs, &r->q.attr, r->start_ns, r->q.lease_ms);
-    h->around_pages =
-        appends_directly(flags) || fills_directly(flags, &r->q.attr) || (fs->options->direct_io && !h->read_only);
+    h->around_pages = appends_directly(flags) || fills_directly(flags, &r->q.attr) ||
+                      (fs->options->direct_io && !h->read_only) || cvfs_size_reads_directly(fs, &r->q.attr, flags);
     h->file = r->q.file;
     if (h->file && !h->read_only && cvfs_touched_ns(fs, h->inode) >= r->start_ns) {
         struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, h->inode);
@@ -691,6 +691,8 @@ void cvfs_op_write(struct cvfs_request *r)
         return;
     }
     begin(r, CURVINE_WRITE);
+    if (h->around_pages && !(in->flags & O_DIRECT) && !(in->write_flags & CVFS_WRITE_CACHE))
+        cvfs_node_caller_has_lock(&r->fs->nodes, h->inode);
     cvfs_closer_write(&h->closer, r->in->pid, write_kind(h, in), in->offset + in->size);
     const int earlier = cvfs_is_append(r) ? cvfs_row_swap_append_error(r->fs, in->fh, 0) : 0;
     if (earlier)

@@ -60,6 +60,7 @@ void cvfs_op_getattr(struct cvfs_request *r)
 {
     const struct fuse_getattr_in *in = r->arg;
     begin(r, CURVINE_GETATTR);
+    cvfs_node_refreshed(&r->fs->nodes, r->q.inode, r->in->pid);
     if (in->getattr_flags & FUSE_GETATTR_FH)
         r->q.file = file_of(r, in->fh);
     cvfs_submit_or_view(r, r->q.file ? got_attr_of_open_file : got_attr);
@@ -149,6 +150,7 @@ static void tried_attr(struct cvfs_request *r)
 
 void cvfs_op_setattr(struct cvfs_request *r)
 {
+    cvfs_node_caller_has_lock(&r->fs->nodes, cvfs_inode_of(r->fs, r->in->nodeid));
     set_attr(r, ((const struct fuse_setattr_in *)r->arg)->valid, tried_attr);
 }
 

@@ -186,7 +186,7 @@ static void found_for_probe(struct cvfs_request *r)
 static void look_up_long_name(struct cvfs_request *r)
 {
     r->q.op = CURVINE_GETATTR;
-    r->q.inode = cvfs_size_look_up(r->fs, r->a.p);
+    r->q.inode = cvfs_size_look_up(r->fs, r->a.p, r->in->pid);
     if (r->q.inode)
         return cvfs_submit_or_view(r, found_for_probe);
     /* Each run of a probe (cvfs_probe.h) ends with a lookup that fails here, so this is not counted as an error. */

@@ -194,7 +194,8 @@ void cvfs_op_read(struct cvfs_request *r)
     if (in->flags & O_DIRECT && !h->read_only)
         cvfs_node_updated(&r->fs->nodes, h->inode);
     r->response_bytes = in->size;
-    r->then = read_by_library;
+    r->then = r->read_again = read_by_library;
+    r->requested_ns = 0;
     if (repeats_given_up(r))
         return cvfs_reply_error(r, h->given_up.error);
     if (waits_for_write(r))

@@ -158,9 +158,16 @@ void cvfs_reply_vector(struct cvfs_request *r, const struct iovec *v, unsigned c
     finish(r, failed == -ENOENT ? 0 : failed);
 }
 
-/* Responds to a short READ, or refuses it (cvfs_eof.h). The kernel repeats a refused read-ahead by itself. Programs
- * repeat a read after EINTR. */
-static void reply_short(struct cvfs_request *r)
+static void read_again(struct cvfs_request *r)
+{
+    atomic_fetch_add(&r->refs, 1); /* hold the READ while this thread runs it */
+    r->read_again(r);
+    cvfs_request_unref(r);
+}
+
+/* Responds to a short READ, reads again, or refuses it (cvfs_eof.h). The kernel repeats a refused read-ahead by itself.
+ * Any other refusal reaches the program, so it comes only when waiting has not helped. */
+static void reply_short(struct cvfs_request *r, bool may_wait)
 {
     const uint64_t inode = cvfs_inode_of(r->fs, r->in->nodeid);
     const uint32_t n = (uint32_t)r->scratch;
@@ -168,6 +175,10 @@ static void reply_short(struct cvfs_request *r)
     const int refusal = e ? cvfs_size_admit_read(r, e) : 0;
     if (refusal && r->fs->sizes.is_leaving)
         return cvfs_node_unlock(&r->fs->nodes, inode);
+    if (refusal && may_wait && cvfs_size_holds_read(r, e)) {
+        cvfs_node_unlock(&r->fs->nodes, inode);
+        return read_again(r);
+    }
     int failed = send_response(r, refusal, r->slot + CVFS_DATA_AT, refusal ? 0 : n);
     cvfs_node_unlock(&r->fs->nodes, inode);
     if (refusal)
@@ -175,17 +186,21 @@ static void reply_short(struct cvfs_request *r)
     finish(r, failed == -ENOENT ? 0 : failed);
 }
 
+static void on_size_checked(struct cvfs_request *r)
+{
+    reply_short(r, true);
+}
+
 void cvfs_reply_short_read(struct cvfs_request *r, uint32_t n)
 {
     const uint64_t inode = r->handle->inode;
     r->scratch = n;
+    r->requested_ns = r->requested_ns ?: clock_ns();
     struct cvfs_eof *e = cvfs_node_lock(&r->fs->nodes, inode);
     const bool waits = e && cvfs_size_delays_read(r, e);
     cvfs_node_unlock(&r->fs->nodes, inode);
-    if (waits)
-        cvfs_size_check(r, inode, reply_short);
-    else
-        reply_short(r);
+    if (!waits || !cvfs_size_check_read(r, on_size_checked))
+        reply_short(r, !waits);
 }
 
 void cvfs_reply_none(struct cvfs_request *r)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # Host a has a file open, and host b shortens it (fuse/coherence/cvfs_eof.h). SEED and ROUNDS choose other loads.
-# run-bats: 140 s, once, unshare
+# run-bats: 160 s, once, unshare
 load ../lib
 load ../own-cluster
 load ../restart
@@ -453,6 +453,56 @@ END
     end_late_call
     rm stall
     reads_right 200000
+}
+
+@test "a read of the new end gets no error while a slow call keeps the file locked" {
+    local size
+    long_leases
+    two_odd_hosts this
+    hold_file
+    begin_slow_call removexattr "$A/f"
+    for size in 131072 8192; do
+        shorten $((size + 100))
+        gets_no_zeros $size none
+    done
+    end_slow_call
+    reads_right 200000
+}
+
+# Host b rewrites a file in the directory of descriptor 8.
+polls_without_error() { # REWRITES
+    python3 - "$B/status" "${ROUNDS:-$1}" <<'END'
+import ctypes, os, random, sys
+dice = random.Random(int(os.environ.get("SEED", 1)))
+open(sys.argv[1], "w").close()
+if not (writer := os.fork()):
+    for _ in range(int(sys.argv[2])):
+        with open(sys.argv[1], "w") as f:
+            f.write("x" * dice.choice([50, 300, 3000, 5000]))
+    os._exit(0)
+libc, found = ctypes.CDLL(None, use_errno=True), ctypes.create_string_buffer(32768)
+while not (ended := os.waitpid(writer, os.WNOHANG))[0]:
+    fd, size = os.open("status", os.O_RDONLY, dir_fd=8), dice.choice([1000, len(found)])
+    while (got := libc.read(fd, found, size)) > 0:  # Python would retry
+        assert 0 not in found.raw[:got], "WRONG: zeros beyond the end"
+    assert got == 0, os.strerror(ctypes.get_errno())
+    os.close(fd)
+assert ended[1] == 0
+END
+}
+
+@test "a program that polls a file gets no error while another host rewrites it" {
+    two_hosts this
+    exec 8<"$A"
+    polls_without_error 200
+}
+
+@test "on a lazily unmounted mount, a program that polls a file gets no error while another host rewrites it" {
+    printf '6.6\n%s\n' "$(uname -r)" | sort -CV || skip "this kernel cannot map a file that bypasses its page cache"
+    two_hosts this
+    exec 8<"$A"
+    fusermount3 -uz "$A"
+    polls_without_error 100
 }
 
 @test "an open waits for the end of a late probe, so that its read gets no error" {

@@ -129,9 +129,33 @@ TEST(after_a_restart_a_probe_finds_the_size_but_forgets_no_write)
 {
     cvfs_eof_init(&e, CVFS_EOF_UNKNOWN, false);
     cvfs_eof_wrote(&e, 9);
+    cvfs_eof_responded(&e, 1);
     ck_assert(!is_answered(0, PAGE, 9));
-    cvfs_eof_found(&e, 5);
+    cvfs_eof_find_begin(&e, 2);
+    cvfs_eof_found(&e, 5, 2);
     ck_assert_uint_eq(e.size_max, 9);
+}
+
+TEST(a_lower_size_that_a_probe_finds_counts_only_if_nothing_can_raise_it_again)
+{
+    cvfs_eof_init(&e, MIB, false);
+    cvfs_eof_find_begin(&e, 1);
+    cvfs_eof_responded(&e, 2);
+    cvfs_eof_found(&e, 5, 2 * CVFS_STALL_NS);
+    ck_assert(!is_answered(0, PAGE, 5));
+
+    cvfs_eof_find_begin(&e, CVFS_STALL_NS);
+    cvfs_eof_found(&e, 5, 2 * CVFS_STALL_NS);
+    ck_assert(!is_answered(0, PAGE, 5));
+
+    cvfs_eof_find_begin(&e, 2 * CVFS_STALL_NS);
+    ck_assert(cvfs_eof_report_size(&e, 9));
+    cvfs_eof_found(&e, 5, 2 * CVFS_STALL_NS);
+    ck_assert(!is_answered(0, PAGE, 5));
+
+    cvfs_eof_find_begin(&e, 2 * CVFS_STALL_NS);
+    cvfs_eof_found(&e, 5, 2 * CVFS_STALL_NS);
+    ck_assert(is_answered(0, PAGE, 5));
 }
 
 TEST(a_read_can_lower_the_size_a_second_after_an_update_or_after_a_drop_of_all_pages)
