@@ -45,8 +45,21 @@ def flush(w: Writer) -> None:
     w.site.cv("sync", "flush")
 
 
-def await_upload(w: Writer) -> None:
-    until("an upload", lambda: any(entry["done_bytes"] for entry in json.loads(w.site.cv("sync", "status", "--files", "--json"))))
+def await_entry(w: Writer, name: str, condition: Callable[[dict[str, object]], object]) -> None:
+    """Waits until cv sync status shows the file like this. If it does not list the file, the condition gets an empty entry."""
+    def entry() -> dict[str, object]:
+        entries = json.loads(w.site.cv("sync", "status", "--files", "--json"))
+        return next((entry for entry in entries if entry["path"].endswith(w.path(name))), {})
+
+    until(f"the state of {w.path(name)}", lambda: condition(entry()))
+
+
+def put_clean(w: Writer, name: str, size: int) -> None:
+    """Afterwards the file's reads depend on its object."""
+    put(w, name, size)
+    flush(w)
+    free = "cv", "--dir", "c", "free", f":/s/{w.path(name)}"
+    until("a clean file", lambda: b"only in the cache" not in subprocess.check_output(free, stderr=subprocess.STDOUT))
 
 
 def expect_error(call: Callable[[], object], *codes: int) -> None:
@@ -77,7 +90,7 @@ def early_parts(w: Writer) -> None:
         with w.open(name, ANEW) as file:
             file.write(0, 20 * MIB)
             early()
-            await_upload(w)
+            await_entry(w, name, lambda entry: entry.get("done_bytes"))
             file.write(3, 100)
             if name == "moves":
                 w.site.both(os.rename, w.path(name), w.path("moved"))
@@ -86,9 +99,7 @@ def early_parts(w: Writer) -> None:
 
 
 def removed_while_read(w: Writer) -> None:
-    put(w, "file", 5 * MIB)
-    flush(w)
-    w.site.cv("free", f":/s/{w.path('file')}")
+    put_clean(w, "file", 5 * MIB)
     staged = reach(w.site, "stage")
     with w.site.open(w.path("file"), os.O_RDONLY, w.rng) as reader:
         w.site.both(os.unlink, w.path("file"))
@@ -97,17 +108,26 @@ def removed_while_read(w: Writer) -> None:
             reader.check()
 
 
+def outgrown_cache(w: Writer) -> None:
+    """The file spills, and is changed in place afterwards."""
+    put_clean(w, "file", w.site.cache_bytes * 5 // 4)
+    with w.open("file") as file:
+        file.write(MIB + 1, 100)
+
+
 def killed_uploader(w: Writer) -> None:
     daemons = json.loads(w.site.cv("local", "status", "--json"))
     worker = next(daemon["pid"] for daemon in daemons if daemon["daemon"] == "cv-worker")
     w.site.cv("config", "set", "worker.upload_rate=1MiB")
+    put(w, "first", 7 * MIB)
+    flush(w)  # that has used up the bandwidth of the next seconds
     fenced = reach(w.site, "fence")
     with w.open("file", ANEW) as file:
-        file.write(0, 10 * MIB)
+        file.write(0, 7 * MIB)
         file.both(os.fsync)
-        await_upload(w)
+        await_entry(w, "file", lambda entry: entry.get("state") == "running")
         os.kill(worker, signal.SIGKILL)
-        until("the end of the worker", lambda: not os.path.exists(f"/proc/{worker}/exe"))
+        until("the end of the worker", lambda: not os.path.exists(f"/proc/{worker}"))
         w.site.cv("local", "up")
         fenced()
         w.site.cv("config", "unset", "worker.upload_rate")
@@ -131,8 +151,7 @@ def refused_deletion(w: Writer) -> None:
     """With --rw, the rename fails, and the file is back at its key. In mode fs, the next file of that name waits."""
     if not RULES.exists():
         return
-    put(w, "file", 5 * MIB)
-    flush(w)
+    put_clean(w, "file", 5 * MIB)
     if w.site.mode == "rw":
         with bucket_fault("--method DELETE --status 403 --code AccessDenied"):
             expect_error(lambda: os.rename(w.site.mount / w.path("file"), w.site.mount / w.path("other")), errno.EACCES, errno.EPERM)
@@ -149,8 +168,7 @@ def refused_copy(w: Writer) -> None:
     """The old file cannot be copied for its reader, so the file that replaces it waits."""
     if not RULES.exists() or w.site.mode != "fs":
         return
-    put(w, "file", 5 * MIB)
-    flush(w)
+    put_clean(w, "file", 5 * MIB)
     blocked = reach(w.site, "wait_blocked_key")
     with w.site.open(w.path("file"), os.O_RDONLY, w.rng) as reader:
         with bucket_fault("--method PUT --status 403 --code AccessDenied"):
@@ -176,6 +194,11 @@ def replaced_checkpoints(w: Writer) -> None:
         w.site.both(shutil.rmtree, w.path("last"))
         checkpoint("last", "b")
 
+    def changed_beside_another() -> None:
+        checkpoint("other", "a")
+        w.site.both(os.unlink, w.path("last/_SUCCESS"))
+        put(w, "last/c", 100)
+
     def replaced_by_file() -> None:
         w.site.both(shutil.rmtree, w.path("last"))
         put(w, "last", 100)
@@ -184,10 +207,14 @@ def replaced_checkpoints(w: Writer) -> None:
         w.site.both(os.rename, w.path("last"), w.path("away"))
         w.site.both(os.rename, w.path("away"), w.path("last"))
 
+    def exchanged() -> None:
+        for old, new in ("older/a", "away"), ("other/a", "older/a"), ("away", "other/a"):
+            w.site.both(os.rename, w.path(old), w.path(new))
+
     if w.site.mode != "fs":
         return
     checkpoint("last", "a")
-    for sequence in rotated, written_again, replaced_by_file, renamed_and_back:
+    for sequence in rotated, written_again, changed_beside_another, replaced_by_file, renamed_and_back, exchanged:
         flush(w)
         w.site.cv("sync", "pause")
         sequence()
@@ -208,5 +235,5 @@ def rewritten_before_upload(w: Writer) -> None:
         file.write(0, MIB)
 
 
-SCENES = (idle_writer, early_parts, removed_while_read, killed_uploader, failed_write, refused_deletion, refused_copy,
-          replaced_checkpoints, rewritten_before_upload)
+SCENES = (idle_writer, early_parts, removed_while_read, outgrown_cache, killed_uploader, failed_write, refused_deletion,
+          refused_copy, replaced_checkpoints, rewritten_before_upload)

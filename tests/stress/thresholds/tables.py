@@ -23,7 +23,8 @@ RANGES = {
     "master.session_timeout_ms": "20s 40s", "master.own_dir_ms": "10s 15s", "master.worker_down_ms": "8s 10s",
     "master.worker_out_ms": "1m 2m", "worker.disk_timeout_ms": "15s 20s", "journal.election_ms": "400ms 500ms",
     "fuse.deadline_ms": "20s 30s", "fuse.absence_ms": "40s 60s", "fence": "2s 4s",
-    # The tables give these limits only in words.
+    # The tables give these limits only in words, or they follow from other options.
+    "journal.heartbeat_ms": "8ms 40ms",
     "worker.state_bytes": "64MiB 128MiB", "fuse.memory_bytes": "32MiB 64MiB", "part_size": "5MiB 8MiB", "ttl": "1s 8s",
     # The cache, and the speed of the bucket: a full cache takes longer to upload than max_dirty_age.
     "worker.cache_bytes": "64MiB 72MiB", "worker.upload_rate": "48MiB 64MiB", "worker.fill_rate": "128MiB 256MiB",
