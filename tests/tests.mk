@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model ranks growth triples suites upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads unit-threads san-long lint-cppcheck clang-all
+long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model ranks growth triples suites upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads thresholds unit-threads san-long lint-cppcheck clang-all
 # With CV_PURE_APART, check-merge and san leave to "make pure" what it runs.
 sim_check := $(if $(CV_PURE_APART),,sim-check)
 .PHONY: check check-merge programs-build check-build check-long long-status servers unit-first bats-first
@@ -176,6 +176,11 @@ campaign-long:
 	@$(MAKE) --no-print-directory campaign SECONDS=$(or $(SECONDS),1200)
 campaign: all tools servers python-install ## writers and readers of the same files on several hosts, under faults; as root (SEED=1 SECONDS=60 FAULTS="kill-worker")
 	@CAMPAIGN_SECONDS=$(or $(SECONDS),60) FILE_SECONDS=$$(($(or $(SECONDS),60) + 600)) $(run_bats) tests/stress/campaign.bats
+
+.PHONY: thresholds
+thresholds: all tools servers ## writers in a full cache while every threshold is small, then every branch of write-back (SEED=1 ROUNDS=4)
+	@NORMAL= TURNS=2 ROUNDS=$(or $(ROUNDS),4) FILE_SECONDS=7200 $(run_bats) tests/system/writeback/thresholds.bats
+	@SEED=3 ROUNDS=2 SCENES=1 FILE_SECONDS=3600 $(run_bats) tests/system/writeback/thresholds.bats
 
 # These take the whole machine, and some take long.
 run_alone = JOBS=1 FILE_SECONDS=7200 $(run_bats) --again
@@ -373,12 +378,12 @@ clang-all: ## clang builds the programs without a warning
 scripts = $(shell git grep -lIE '^\#!.*($(1))' -- . ':!*.md' ':!Makefile')
 lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
-	@flake8 $(call scripts,python3) tests/system/*.py tests/system/posix/*.py tests/external/gateway/*.py tests/external/engines/*.py tests/external/suites/*.py tests/bench/runner tests/s3/*.py tests/external/sdk/*.py tests/clouds/mocks tests/stress/campaign tests/stress/growth tests/support/tools/model
+	@flake8 $(call scripts,python3) tests/system/*.py tests/system/posix/*.py tests/external/gateway/*.py tests/external/engines/*.py tests/external/suites/*.py tests/bench/runner tests/s3/*.py tests/external/sdk/*.py tests/clouds/mocks tests/stress/campaign tests/stress/growth tests/stress/thresholds tests/support/tools/model
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/support/run-bats tests/lint/check-assertions tests/lint/check-versions \
 	    tests/support/affected tests/support/mutants/mutate tests/lint/check-text tests/lint/check-flags tests/lint/check-words packaging/site/gather tests/s3/*.py tests/s3/fault-proxy tests/s3/mock-s3 \
 	    tests/bench/runner $(filter tests/bench/%,$(call scripts,python3)) \
 	    tests/lint/check-links tests/lint/check-commands tests/external/gateway/gateway_client.py tests/external/gateway/cases tests/external/gateway/attached tests/external/gateway/differential tests/external/gateway/other-writer
-	@MYPYPATH=tests/bench:tests/external/gateway mypy --strict --no-error-summary --cache-dir $(O)/lint/mypy --exclude sampler.py tests/stress/growth
+	@MYPYPATH=tests/bench:tests/external/gateway mypy --strict --no-error-summary --cache-dir $(O)/lint/mypy --exclude sampler.py tests/stress/growth tests/stress/thresholds
 	@tests/lint/check-assertions
 
 lint-docs: $(O)/bin/cv $(O)/bin/cv-journal $(O)/bin/cv-master

@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # run-bats: 70 s, once
 # Writers in a full cache with a slow bucket, while the thresholds are small (tests/stress/thresholds/__init__.py).
+# `make thresholds` runs the long rounds.
 #
 #   SEED     of the first round. Even seeds write back to a directory instead of a bucket
 #   ROUNDS   each has the next seed, and a new cluster
