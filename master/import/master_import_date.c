@@ -22,7 +22,7 @@
 #define SHARED_PAGES      32u /* the most shared pages for one page of the parent's listing */
 #define FEW               64u /* in a read-only attachment, more siblings or subdirectories get no requests of their own */
 #define AT_ONCE           32u            /* so many searches run at once, and after so many failures no other begins */
-#define TRIAL_PAGES       8u             /* after so many pages, a search ends if it cannot finish at its pace */
+#define TRIAL_PAGES       3u             /* after so many pages, a search ends if it cannot finish at its pace */
 #define PAGE_NS           (5 * NS_PER_S) /* the timeout of a request */
 #define LISTS_NS          (5 * NS_PER_S) /* how long the first page for a date may serve a listing */
 
@@ -54,6 +54,7 @@ struct dating {
     struct import_lookup *lookup;
     uint64_t oldest_ns;
     uint32_t count, next, running, failures;
+    uint32_t uncached;                /* the searches that cached pages did not finish */
     uint32_t shared_from;             /* no shared page begins before this search */
     struct search shared, searches[]; /* in the order of their keys */
 };
@@ -309,12 +310,15 @@ static struct flat_page *next_page(const struct search *s)
     return p;
 }
 
-/* In a read-only attachment, a search gets only the page that may be enough, or that gives its estimate an order. */
+/* In a read-only attachment, a search gets only the page that may be enough, or that gives its estimate an order. A
+ * path never waits for the names of a large directory. */
 static bool may_request_recursive(const struct search *s)
 {
     const struct directory_date *date = &s->result->date;
     const uint32_t budget = budget_pages[s->wanted.budget];
     if (s->pages == budget)
+        return false;
+    if (s->wanted.budget == DATE_WRITE_PATH && s->has_preview && !date->has_all_names)
         return false;
     if (budget > 1)
         return s->pages < TRIAL_PAGES || (uint64_t)s->scanned.names * budget >= (uint64_t)date->names * s->pages;
@@ -433,21 +437,26 @@ static void take_shared_page(struct dating *g, struct flat_page *p)
     import_flat_keep(&import_of(g)->flat, p);
 }
 
-/* Another shared page follows if the rest of the siblings will fit into the budget, at the pace of this one. */
+/* Will the rest of the siblings fit into the shared pages, at the pace so far? Among many, the first pages do not
+ * decide that, since one large sibling may have filled them. */
+static bool is_sharing_worthwhile(struct dating *g)
+{
+    const uint32_t remaining = count_remaining(g), dated = g->uncached - remaining, pages = g->shared.pages;
+    if (remaining > FEW && pages < TRIAL_PAGES)
+        return true;
+    return remaining >= enough_siblings(g) && dated >= enough_siblings(g) * pages &&
+           remaining * pages <= dated * (SHARED_PAGES - pages);
+}
+
 static void on_shared_page(struct ufs_op *op)
 {
     struct search *shared = container_of(op, struct search, op);
     struct dating *g = shared->of;
-    uint32_t before = 0;
-    for (uint32_t i = 0; i < g->count; i++)
-        before += !g->searches[i].is_done;
-    if (finish_page(shared))
+    const bool is_usable = finish_page(shared);
+    if (is_usable)
         take_shared_page(g, take(shared->page));
     shared->page = flat_page_free(shared->page);
-    const uint32_t remaining = count_remaining(g), dated = before - remaining;
-    const bool goes_on =
-        min(dated, remaining) >= enough_siblings(g) && remaining <= dated * (SHARED_PAGES - shared->pages);
-    if (!goes_on || !request_recursive(shared, shared_page(g), on_shared_page))
+    if (!is_usable || !is_sharing_worthwhile(g) || !request_recursive(shared, shared_page(g), on_shared_page))
         search_each(g);
 }
 
@@ -464,7 +473,7 @@ static struct flat_page *earned_page(const struct dating *g)
 
 static void dating_begin(struct dating *g)
 {
-    const uint32_t remaining = count_remaining(g);
+    const uint32_t remaining = g->uncached = count_remaining(g);
     const bool is_visit = remaining && g->count == 1 && !g->searches[0].has_preview;
     struct flat_page *p = remaining >= enough_siblings(g) ? shared_page(g) : is_visit ? earned_page(g) : NULL;
     if (!request_recursive(&g->shared, p, on_shared_page))

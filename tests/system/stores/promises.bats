@@ -99,7 +99,7 @@ put_after_page() { # OPTION...
     objects set 25 1 >keys
     attach --param prefetch=no
     [ "$(c fs ls -R :/s | grep -c f0000)" = 25 ]
-    [ "$(grep -c '^LIST .*prefix=set%2Fd' far.log)" = 27 ] # set takes its time from its last directory
+    [ "$(grep -c '^LIST .*prefix=set%2Fd' far.log)" = 26 ]
 }
 
 @test "32 parts of one file travel at once" {
