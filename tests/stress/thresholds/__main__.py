@@ -14,7 +14,7 @@ from collections.abc import Callable
 from . import tables
 from .scenes import SCENES
 from .twin import Site, Wrong
-from .writers import KINDS, Writer
+from .writers import KINDS, Writer, outgrowing
 
 
 def site_of(args: argparse.Namespace) -> Site:
@@ -57,6 +57,8 @@ def write(args: argparse.Namespace) -> None:
     pool = concurrent.futures.ThreadPoolExecutor(len(KINDS))
     for done in concurrent.futures.as_completed([pool.submit(take_turns, args, site, kind) for kind in KINDS]):
         done.result()
+    if site.store:
+        outgrowing(Writer(site, "overwriting", random.Random(args.seed), site.cache_bytes * 9 // 8))
     site.compare_all()
     if args.scenes and site.store:
         for scene in SCENES:

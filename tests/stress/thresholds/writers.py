@@ -125,4 +125,11 @@ def checkpointing(w: Writer) -> None:
     w.check("old/a")
 
 
+def outgrowing(w: Writer) -> None:
+    """Ends each round alone. No other upload can free the cache, so the file spills whatever the timing, and is overdue by then."""
+    with w.open("old") as file:
+        file.write(0, w.size)
+    w.check("old")
+
+
 KINDS = overwriting, rewriting, presized, sparse, appending, renaming, checkpointing

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# run-bats: 70 s, once
+# run-bats: 40 s, once
 # Writers in a full cache with a slow bucket, while the thresholds are small (tests/stress/thresholds/__init__.py).
 # `make thresholds` runs the long rounds.
 #
