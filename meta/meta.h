@@ -285,6 +285,7 @@ struct meta_unlisted {
     bool in_tree;          /* a recursive listing from a directory above could renew this listing */
     struct text version;   /* the version of the object at `key`, as in MSG origin; valid as long as `key` */
     bool wants_listing;    /* list all names, or only look up `name` if that is too slow */
+    bool only_name;        /* look up `name` and never list: no later request could use the listing */
     bool guess_lacks_name; /* a fresh speculative listing did not have the name */
     struct text undated;   /* if not empty: query only the modification times of these directories (undated_next()) */
     uint64_t question;     /* private: identifies the query for meta_unlisted_requested() */

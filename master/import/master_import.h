@@ -151,6 +151,7 @@ struct master_import_wait {
     uint64_t staleness_ns; /* how long the result also serves later requests */
     uint64_t term;         /* the term of our leadership; 0: not given */
     bool known;            /* the namespace has stale metadata from an earlier query of the store */
+    bool only_name;        /* look up `name` and never list: no later request could use the listing */
     bool guess_lacks_name; /* a fresh speculative listing did not have the name */
     /* in_tree: a recursive listing of a surrounding tree could renew the directory. wants_listing: list all names, or
      * only look up `name` if that is too slow. */

@@ -25,6 +25,7 @@ struct master_import_wait master_import_wait_of(const struct meta_request *q, ui
         .session = q->type == MSG_compare ? q->message.head.session : 0,
         .patient = age_ns != 0,
         .wants_listing = u->wants_listing,
+        .only_name = u->only_name,
         .known = u->known,
         .guess_lacks_name = u->guess_lacks_name,
         .sought = u->sought,

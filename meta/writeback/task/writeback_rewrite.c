@@ -93,6 +93,7 @@ static int request_object(struct run *u, const struct meta_inode *dir, struct te
     query->key.p = (const char *)data->p;
     query->name = (struct text){query->key.p + query->key.n, name.n};
     query->wants_listing = false;
+    query->only_name = true;
     if (origin_is_bucket(u, dir->attachment)) {
         query->sought = SOUGHT_OBJECT;
         query->question = ~query->question;

@@ -199,6 +199,20 @@ health_has() {
     count_is blocked 0
 }
 
+@test "the checks before a burst of writes and renames list no directory" {
+    s3_start data
+    s3_proxy --count 0 --status 503
+    s3_params[1]=endpoint=$s3_proxy_endpoint
+    attach --rw --param max_staleness=1h
+    echo first >m/first
+    lists=$(grep -c list-type proxy.log)
+    python3 -c 'import os
+for n in range(30):
+    with open("m/draft", "w") as f: f.write("x")
+    os.replace("m/draft", f"m/{n}")'
+    [ "$(grep -c list-type proxy.log)" = "$lists" ]
+}
+
 @test "a write after a read of outdated content conflicts, and so does one during a read" {
     s3_start data
     keys=(emptied changed renamed)
