@@ -285,6 +285,8 @@ int op_close(struct run *u)
     if (!h || h->session->link.key != u->q->caller.session || h->by_inode.key != msg->inode)
         return 0;
     int r = release_finalizes(u, h) ? finalize_released(u, h) : 0;
+    if (r == 0)
+        r = writeback_rewrite_settle(u, h);
     if (r < 0 || u->dry)
         return r;
     writeback_rewrite_note_close(u, h);

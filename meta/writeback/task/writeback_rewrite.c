@@ -30,7 +30,7 @@ static bool applies(const struct run *u, const struct meta_inode *i)
 static bool is_reader(const struct handle *h)
 {
     struct meta_session_row who;
-    return (h->flags & O_ACCMODE) != O_WRONLY && !(h->flags & O_TRUNC) && !h->wrote &&
+    return (h->flags & O_ACCMODE) != O_WRONLY && !(h->flags & (O_TRUNC | O_PATH)) && !h->wrote &&
            !(meta_session_decode(key_of(h->session->row, h->session->row_n), &who) == 0 &&
              text_equal(who.program, TEXT(WRITEBACK_PROGRAM)));
 }
@@ -117,6 +117,22 @@ static int check_file(struct run *u, const struct meta_inode *dir, struct text n
         s->checked = 0;
     }
     return r;
+}
+
+int writeback_rewrite_settle(struct run *u, const struct handle *h)
+{
+    struct meta_inode i;
+    if (!handle_writes(h) || !u->m->counter_rows.count)
+        return 0;
+    const int r = read_inode(u, h->by_inode.key, &i);
+    if (r < 0 || u->dry || !(i.writeback_flags & MARK_SAVED) || !applies(u, &i) ||
+        put_reserve(u, 1, PUT_INODE_BYTES) < 0)
+        return r == -CV_NOT_PREPARED ? r : 0;
+    const uint64_t due_ns = i.writeback_due_ns;
+    writeback_bring_forward(u, &i, u->now_ns);
+    if (i.writeback_due_ns != due_ns)
+        put_inode_without_notice(u, &i);
+    return 0;
 }
 
 /* Has an import removed the file? It then still names its object, which write-back takes from a file that a user removes. */

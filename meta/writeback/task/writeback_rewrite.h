@@ -24,6 +24,10 @@ int writeback_rewrite_check_create(struct run *u, const struct meta_inode *dir, 
 int writeback_rewrite_check_rename(struct run *u, const struct meta_inode *dir, struct text name,
                                    const struct meta_inode *old);
 
+/* Call this before a handle is closed, also in the dry run. A saved file then leaves the queue at once, since a queued file
+ * gets no check. Errors: -CV_NOT_PREPARED. */
+int writeback_rewrite_settle(struct run *u, const struct handle *h);
+
 /* These record what the checks rely on. Only writeback_rewrite_note_fetch() may run under the shared lock. */
 void writeback_rewrite_note_open(struct run *u, const struct meta_inode *i, struct handle *h);
 void writeback_rewrite_note_close(struct run *u, const struct handle *h);

@@ -199,6 +199,17 @@ health_has() {
     count_is blocked 0
 }
 
+# bats test_tags=long
+@test "a shell and another program can rewrite one object in turns" {
+    s3_start data
+    attach --rw --param max_staleness=1h
+    for n in 1 2 3 4; do
+        echo "ours $n" >m/f
+        [ "$(s3_get data f)" = "ours $n" ]
+        echo theirs | s3_put data f -
+    done
+}
+
 @test "the checks before a burst of writes and renames list no directory" {
     s3_start data
     s3_proxy --count 0 --status 503
