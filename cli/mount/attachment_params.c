@@ -172,7 +172,7 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
         return -EINVAL;
     }
     if (is_time_without_clear_unit(name, equals + 1)) {
-        snprintf(why, size, "%s: expected a duration with its unit, such as 30s, 30m (minutes) or 30d", setting);
+        snprintf(why, size, "%s: expected a duration with its unit, such as 12h, 30m (minutes) or 30s", setting);
         return -EINVAL;
     }
     uint64_t ms;
