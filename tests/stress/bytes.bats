@@ -36,7 +36,8 @@ read_by_messages() { # DIR FILES BYTES of the tree
 free_and_load() { # PATH
     while [ ! -e enough ]; do
         c free -r "$1"
-        c load -r "$1"
+        # Other readers may push files out of the small cache again, but none may fail.
+        c load -r "$1" >load.out 2>&1 || { grep -E 'left the cache again|cache has room for' load.out && ! grep FAILED load.out; } || { cat load.out >&2 && return 1; }
     done >/dev/null
 }
 
