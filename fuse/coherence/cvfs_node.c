@@ -26,7 +26,7 @@ struct cvfs_size_row {
 struct cvfs_node {
     struct cvfs_node *next;
     uint64_t checked_ns;
-    struct cvfs_eof *eof; /* the file's end in the kernel; set while the file has readers, unless it is read-only */
+    struct cvfs_eof *eof; /* the file's end in the kernel; set while the file has readers and may change */
     uint64_t inode, version;
     uint64_t readers_version; /* the version when the first of the present readers opened the file */
     uint32_t mode;            /* the file's mode; 0: the file was never open */
@@ -409,6 +409,9 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
     struct cvfs_node_shard *s = shard_lock(n, inode);
     struct cvfs_node *node = *find(s, inode);
     bool outdated = node && node->readers && (node->version != version || node->readers_version != version);
+    /* A file that was read-only at its open changes after all: its attachment is writable now, or its object grows. */
+    if (outdated && !node->eof && !node->backing && (node->eof = malloc(sizeof(*node->eof))))
+        cvfs_eof_init(node->eof, size, false);
     if (outdated && node->eof)
         node->eof->size_due = size;
     /* Another host has shrunk a file that is open here only for writing, so treat the kernel's size of it as unknown.

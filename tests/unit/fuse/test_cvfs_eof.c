@@ -78,6 +78,21 @@ TEST(an_open_keeps_pages_only_when_an_earlier_one_has_dropped_the_old_ones)
     cvfs_nodes_fini(&nodes);
 }
 
+TEST(a_change_raises_the_size_of_a_file_that_was_read_only_at_its_open)
+{
+    struct cvfs_nodes nodes;
+    const struct curvine_attr attr = {.inode = 7, .version = 1, .size = 5, .flags = CURVINE_READ_ONLY};
+    bool keep;
+    ck_ok(cvfs_nodes_init(&nodes));
+    ck_ok(cvfs_node_open(&nodes, &attr, O_RDONLY, &keep));
+    ck_assert(cvfs_node_changed(&nodes, attr.inode, 2, 9));
+    struct cvfs_eof *end = cvfs_node_lock(&nodes, attr.inode);
+    ck_assert_ptr_nonnull(end);
+    ck_assert_uint_eq(cvfs_eof_raise_begin(end, 1), 9);
+    cvfs_node_unlock(&nodes, attr.inode);
+    cvfs_nodes_fini(&nodes);
+}
+
 TEST(after_a_probe_no_change_makes_us_refuse_the_last_page)
 {
     cvfs_eof_init(&e, MIB, false);
