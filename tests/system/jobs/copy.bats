@@ -16,19 +16,17 @@ setup_file() {
     head -c 20M /dev/urandom >"src/z/large & ünï+"
     touch -d 2020-01-01 src/a.txt
     chmod 640 src/a.txt
-    ln -s a.txt src/link
     from=file://$PWD/src
     for to in s3://one/x s3://two/y :/first :/second/deep s3://one/z "file://$PWD/back"; do
         [[ $from$to = *s3:* ]] && params=("${s3_params[@]}") || params=()
         run -0 c copy "$from" "$to" "${params[@]}"
         has "36 copied (29.0 MiB), 0 unchanged"
-        [ "$to" != s3://one/x ] || has "1 left out"
         [ "$to" != s3://two/y ] || { has "the store copied 29.0 MiB by itself" && [ -z "$(s3_fetched)" ]; }
         run -0 c copy "$from" "$to" "${params[@]}"
         has "0 copied (0 B), 36 unchanged"
         from=$to
     done
-    diff -r -x link src back
+    diff -r src back
     [ "$(s3_fetched | grep -c 'y/a/1.txt')" = 1 ]
     c verify :/first --against s3://one/x "${s3_params[@]}"
     c copy -p s3://one/x/a.txt :/single "${s3_params[@]}"
@@ -38,6 +36,23 @@ setup_file() {
     run -0 c jobs show 1 -o json
     lacks "$s3_secret"
     run ! grep -rF "$s3_secret" "$CLUSTER/log"
+}
+
+@test "a symlink that the copy lacks fails the copy and its check, and all files arrive" {
+    jobs_up
+    make_files
+    ln -s a.txt src/link
+    from=file://$PWD/src to=file://$PWD/back
+    run -1 c copy "$from" "$to"
+    has "src/link"
+    has "--exclude it"
+    diff -r -x link src back
+    run -1 c verify "$from" --against "$to"
+    c copy "$from" "$to" --exclude link
+    cp -P src/link back
+    run -0 c copy "$from" "$to"
+    has "1 left out"
+    c verify "$from" --against "$to"
 }
 
 @test "dry run, delete, checksum, a list; a mistyped source deletes nothing" {
