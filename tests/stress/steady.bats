@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Under a steady load, memory and descriptors level off. The caches are small, so that they are full after a third of the time.
+# Under a steady load, memory and descriptors level off. The caches are small, so that a leak stands out. RocksDB's fill the longest.
 # run-bats: 3600 s, disk, once
 load ../system/lib
 load ../system/s3
