@@ -107,7 +107,7 @@ static int open_state(struct master *m)
                  o->feature_level_max, META_LEVEL_MIN);
     struct meta_options mo = {
         .memory_bytes = min(memory_budget(o), MEMORY_BYTES_MAX),
-        .slots = o->session_slots,
+        .slots = max(o->session_slots, 2u),
         .trash_ms = o->trash_ms,
         .lease_ms = (uint32_t)o->lease_ms,
         .session_ms = (uint32_t)o->session_timeout_ms,

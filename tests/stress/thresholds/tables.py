@@ -29,8 +29,6 @@ RANGES = {
     # The cache, and the speed of the bucket: a full cache takes longer to upload than max_dirty_age.
     "worker.cache_bytes": "64MiB 72MiB", "worker.upload_rate": "48MiB 64MiB", "worker.fill_rate": "128MiB 256MiB",
     "max_dirty_age": "2s 3s",
-    # With one slot, a rename that waits for a file's writes keeps the slot that their commit needs, and times out.
-    "master.session_slots": "2 8",
     # Below the size of a part, no upload sends anything before the close.
     "writeback_early_bytes": "8MiB 16MiB",
 }
