@@ -409,7 +409,7 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
     struct cvfs_node_shard *s = shard_lock(n, inode);
     struct cvfs_node *node = *find(s, inode);
     bool outdated = node && node->readers && (node->version != version || node->readers_version != version);
-    /* A file that was read-only at its open changes after all: its attachment is writable now, or its object grows. */
+    /* A file that was read-only at its open has no `eof` yet. It can change once its attachment is writable. */
     if (outdated && !node->eof && !node->backing && (node->eof = malloc(sizeof(*node->eof))))
         cvfs_eof_init(node->eof, size, false);
     if (outdated && node->eof)
