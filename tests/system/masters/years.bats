@@ -41,6 +41,7 @@ month() { # NUMBER DIRECTORIES
     [ "$(c fs ls "${paths[@]}" | grep -c jpg)" = $(($2 * 1000)) ]
     run c load -r --include '0??-*' "${paths[0]}"
     [ "$status" = 0 ] || has "have left the cache again" # the cache is full after some months
+    lacks FAILED
     objects=("m/${paths[0]#:/data/}"/00*)
     [ "$(cat "${objects[@]}" | cksum)" = "$(c fs cat "${objects[@]/#m/:/data}" | cksum)" ]
     for ((k = 1000; k < 1002 + $2 / 4; k++)); do [ -d "m/$(directory $(($1 * 800000 + k)))" ]; done
