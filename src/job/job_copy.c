@@ -81,8 +81,9 @@ static int add_pair(struct job_pass *p, const struct job_listed *l, const char *
     if (differs)
         return job_listed_fail(p, item, -CV_COPY_DIFFERS, to ? "its copy has another size" : "it has no copy");
     if (from && from->type != UFS_FILE && (!to || to->type != from->type))
-        return job_listed_fail(p, item, -EOPNOTSUPP,
-                               "symlinks and special files are not copied: copy it with cp -P, or --exclude it");
+        return job_listed_fail(
+            p, item, -EOPNOTSUPP,
+            "not a regular file, so it is not copied: create it at the destination, or --exclude it");
     return job_run_add(p->run, item);
 }
 
