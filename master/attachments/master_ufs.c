@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The thread that opens the stores of attachments, checks new ones, and detects those that are down. The *probe* is one
- * LIST of the attachment's top directory, on a new connection. While the store is down, the leader repeats the probe
- * until the store responds.
+ * The thread that opens the stores of attachments, and detects those that are down. The *probe* is one LIST of the
+ * attachment's top directory, on a new connection. While the store is down, the leader repeats the probe until the
+ * store responds.
  */
 #include "master/attachments/master_ufs.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <pthread.h>
-#include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
 
@@ -19,15 +18,13 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "master/attachments/master_left_out.h"
-#include "master/attachments/master_sample.h"
-#include "master/attachments/master_versions.h"
+#include "master/attachments/master_ufs_internal.h"
 #include "ufs/ufs_write.h"
 #include "wire/meta_flags.h"
 
-#define CHECK_NS   (15 * NS_PER_S) /* the time limit of a store's check before it is attached */
-#define RECHECK_NS (5 * NS_PER_S)  /* the interval of test requests (probes) after a failure */
-#define SILENT_NS  (2 * NS_PER_S)  /* a store that is silent this long while a request waits gets a test request */
-#define PROBE_NS   (3 * NS_PER_S)  /* a store that does not respond to the test request within this time is down */
+#define RECHECK_NS (5 * NS_PER_S) /* the interval of test requests (probes) after a failure */
+#define SILENT_NS  (2 * NS_PER_S) /* a store that is silent this long while a request waits gets a test request */
+#define PROBE_NS   (3 * NS_PER_S) /* a store that does not respond to the test request within this time is down */
 #define PARAMS_MAX 32
 
 struct attachment {
@@ -58,21 +55,6 @@ struct attachment {
         uint64_t many, until_ns; /* the last count that reached EXPIRED_MANY, and until when it is reported */
     } expired;                   /* guarded by master_ufs.lock */
     struct left_out left_out;    /* guarded by master_ufs.lock */
-};
-
-struct master_ufs {
-    struct loop *loop;
-    bool started;
-    _Atomic bool attachments_changed;
-    int (*describe)(void *arg, uint32_t attachment, struct rec_attachment *ret, struct buf *texts);
-    void *arg;
-    pthread_mutex_t lock; /* guards the list of attachments against readers on other threads */
-    struct list attachments;
-    struct list checks; /* the running preflights */
-    uint32_t closing;   /* stores that are closing, and pending jobs */
-    bool refusing, stopping;
-    struct ufs_counters closed; /* the sums of the closed stores */
-    uint64_t stale_responses;   /* responses with stale metadata, for all attachments; guarded by `lock` */
 };
 
 int master_ufs_new(uint32_t io_backend, struct master_ufs **ret)
@@ -125,7 +107,7 @@ void master_ufs_set_describe(struct master_ufs *u,
 
 /* ---- stopping: cancel the checks, close the attachments, then stop the loop -------------------------------------- */
 
-static void stop_if_done(struct master_ufs *u)
+void master_ufs_stop_if_done(struct master_ufs *u)
 {
     if (u->stopping && list_empty(&u->checks) && u->closing == 0)
         loop_stop(u->loop);
@@ -135,10 +117,10 @@ static void ufs_closed(void *arg)
 {
     struct master_ufs *u = arg;
     u->closing--;
-    stop_if_done(u);
+    master_ufs_stop_if_done(u);
 }
 
-static void close_ufs(struct master_ufs *u, struct ufs *ufs)
+void master_ufs_close(struct master_ufs *u, struct ufs *ufs)
 {
     u->closing++;
     ufs_close(ufs, ufs_closed, u);
@@ -162,7 +144,7 @@ static void close_attachment(struct master_ufs *u, struct attachment *m)
     list_remove(&m->link);
     pthread_mutex_unlock(&u->lock);
     if (m->ufs)
-        close_ufs(u, m->ufs);
+        master_ufs_close(u, m->ufs);
     left_out_fini(&m->left_out);
     m->ufs = NULL;
     if (m->params.p)
@@ -195,7 +177,7 @@ static int stop_on_loop(void *arg)
     u->stopping = true;
     list_for_each_safe (e, &u->attachments)
         close_attachment(u, list_entry(e, struct attachment, link));
-    stop_if_done(u);
+    master_ufs_stop_if_done(u);
     return 0;
 }
 
@@ -208,17 +190,16 @@ void master_ufs_stop(struct master_ufs *u)
     u->started = false;
 }
 
-/* ---- preflight ------------------------------------------------------------------------------------------------------------ */
+/* ---- parameters ---- */
 
-static char *copy_text(struct text t)
+char *master_ufs_copy_text(struct text t)
 {
     if (t.n && memchr(t.p, 0, t.n))
         return NULL;
     return strndup(t.n ? t.p : "", t.n);
 }
 
-/* Copies the parameters into the form that ufs_open() takes. Errors: -ENOMEM; -EINVAL. */
-static int copy_params(const struct wire_list *list, struct ufs_param **ret, unsigned *count)
+int master_ufs_copy_params(const struct wire_list *list, struct ufs_param **ret, unsigned *count)
 {
     if (list->count > PARAMS_MAX)
         return -EINVAL;
@@ -229,8 +210,8 @@ static int copy_params(const struct wire_list *list, struct ufs_param **ret, uns
     rec_for_each (attachment_param, e, list) {
         if (r < 0)
             continue;
-        p[*count].name = copy_text(e.name);
-        p[*count].value = copy_text(e.value);
+        p[*count].name = master_ufs_copy_text(e.name);
+        p[*count].value = master_ufs_copy_text(e.value);
         if (!p[*count].name || !p[*count].value)
             r = -EINVAL;
         ++*count;
@@ -238,7 +219,7 @@ static int copy_params(const struct wire_list *list, struct ufs_param **ret, uns
     return r;
 }
 
-static void free_params(struct ufs_param *p, unsigned count)
+void master_ufs_free_params(struct ufs_param *p, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
         if (p[i].value)
@@ -247,212 +228,6 @@ static void free_params(struct ufs_param *p, unsigned count)
         free((char *)(uintptr_t)p[i].value);
     }
     free(p);
-}
-
-int master_ufs_check_new(struct text uri, const struct wire_list *params, bool writes, struct master_ufs_check **ret)
-{
-    struct master_ufs_check *c = calloc(1, sizeof(*c));
-    if (!c)
-        return -ENOMEM;
-    list_init(&c->link);
-    c->writes = writes;
-    c->uri = copy_text(uri);
-    int r = copy_params(params, &c->params, &c->count);
-    if (!c->uri || r < 0) {
-        master_ufs_check_free(c);
-        return r < 0 ? r : -EINVAL;
-    }
-    *ret = c;
-    return 0;
-}
-
-struct master_ufs_check *master_ufs_check_free(struct master_ufs_check *c)
-{
-    if (!c)
-        return NULL;
-    free_params(c->params, c->count);
-    if (c->amended.p)
-        explicit_bzero(c->amended.p, c->amended.n);
-    buf_fini(&c->amended);
-    buf_fini(&c->first_key);
-    free(c->uri);
-    free(c);
-    return NULL;
-}
-
-__attribute__((format(printf, 2, 3))) static void add_remark(struct master_ufs_check *c, const char *format, ...)
-{
-    size_t n = strlen(c->message);
-    va_list args;
-    if (n && n + strlen("; ") < sizeof(c->message))
-        n = (size_t)(stpcpy(c->message + n, "; ") - c->message);
-    va_start(args, format);
-    vsnprintf(c->message + n, sizeof(c->message) - n, format, args);
-    va_end(args);
-}
-
-static void check_open(struct master_ufs_check *c);
-
-/* Repeats the preflight with only the user's parameters, without the settings from the leader's environment. A public
- * bucket may refuse the leader's identity, or be at another endpoint. */
-static void retry_as_given(struct master_ufs_check *c, int result)
-{
-    c->host_result = result;
-    add_remark(c, "this used the leader's environment");
-    memcpy(c->host_message, c->message, sizeof(c->host_message));
-    c->host.count = 0;
-    if (c->ufs)
-        close_ufs(c->u, c->ufs);
-    c->ufs = NULL;
-    check_open(c);
-}
-
-static void check_end(struct master_ufs_check *c, int result)
-{
-    struct master_ufs *u = c->u;
-    if (result < 0 && c->host.count && !u->refusing)
-        return retry_as_given(c, result);
-    if (result < 0 && c->host_result && !u->refusing) {
-        result = c->host_result;
-        memcpy(c->message, c->host_message, sizeof(c->message));
-    }
-    for (unsigned i = 0; result == 0 && i < c->host.count; i++)
-        add_remark(c, "%s=%s comes from the leader's environment", c->host.params[i].name, c->host.params[i].value);
-    c->result = result;
-    c->is_cluster = c->ufs && ufs_is_cluster(c->ufs);
-    if (result == 0 && !c->freeze && *ufs_variables(c->ufs))
-        add_remark(c, "it relies on %s in the leader's environment: each master and worker needs that at every start",
-                   ufs_variables(c->ufs));
-    list_remove(&c->link);
-    if (c->ufs)
-        close_ufs(u, c->ufs);
-    c->ufs = NULL;
-    c->done(c);
-    stop_if_done(u);
-}
-
-static int count_upload(struct ufs_op *op, const struct ufs_open_upload *upload)
-{
-    container_of(op, struct master_ufs_check, op)->open_uploads++;
-    return 0;
-}
-
-/* Unfinished uploads may belong to another cluster, so they are only reported. */
-static void uploads_counted(struct ufs_op *op)
-{
-    struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
-    if (c->open_uploads)
-        add_remark(c,
-                   "unfinished uploads: %u. Their parts are billed. Unless another cluster or a copy writes here, "
-                   "delete them: "
-                   "gcloud storage rm '%s%s.curvine-upload-*'",
-                   c->open_uploads, c->uri, c->uri[strlen(c->uri) - 1] == '/' ? "" : "/");
-    check_end(c, op->result == -ECANCELED ? op->result : 0);
-}
-
-static void probe_done(struct ufs_op *op)
-{
-    struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
-    if (op->result < 0 || op->message[0])
-        snprintf(c->message, sizeof(c->message), "%s", op->message);
-    if (op->result == 0 && ufs_conditions(c->ufs))
-        snprintf(c->conditions, sizeof(c->conditions), "%s", ufs_conditions(c->ufs));
-    if (op->result < 0 || !c->is_new || !(ufs_abilities(c->ufs) & UFS_PARTS_ARE_OBJECTS))
-        return check_end(c, op->result);
-    *op = (struct ufs_op){.deadline_ns = clock_ns() + CHECK_NS};
-    ufs_write(c->ufs, op, &(struct ufs_write){UFS_WRITE_LIST_UPLOADS, TEXT(""), .each_upload = count_upload},
-              uploads_counted);
-}
-
-bool master_ufs_check_add(struct master_ufs_check *c, struct wire_list *params, const char *name, const char *value)
-{
-    const struct rec_attachment_param found = {text_of(name), text_of(value)};
-    rec_for_each (attachment_param, given, params)
-        if (text_equal(given.name, found.name))
-            return false;
-    if (!found.value.n)
-        return false;
-    int r = c->amended.n ? 0 : buf_append(&c->amended, params->p, params->bytes);
-    r = r ?: rec_attachment_param_append(&c->amended, &found);
-    if (r == 0)
-        *params = wire_list_of(&c->amended, params->count + 1);
-    c->result = r ?: c->result;
-    return r == 0;
-}
-
-void master_ufs_check_amend(struct master_ufs_check *c, struct wire_list *params)
-{
-    for (unsigned i = 0; i < c->host.count; i++)
-        master_ufs_check_add(c, params, c->host.params[i].name, c->host.params[i].value);
-    /* A new read-only attachment of another Curvine cluster shows that cluster's permissions. Its private files would
-     * otherwise be public here. One of a bucket that Curvine has written shows the stored symlinks and modes. */
-    if (c->is_new && (c->is_cluster || c->sample.is_ours) && !c->writes)
-        master_ufs_check_add(c, params, "attributes", "metadata");
-    else
-        master_ufs_check_add(c, params, "conditions", c->conditions);
-}
-
-static bool needs_sample(const struct master_ufs_check *c)
-{
-    for (unsigned i = 0; i < c->count; i++)
-        if (strcmp(c->params[i].name, "attributes") == 0)
-            return false;
-    return c->is_new && !c->writes && ufs_abilities(c->ufs) & UFS_CAN_DESCRIBE && !ufs_is_cluster(c->ufs);
-}
-
-static void sampled(struct master_ufs_check *c, int result)
-{
-    if (c->sample.is_ours)
-        add_remark(c, "Curvine has written objects here, so attributes=metadata shows their symlinks and modes");
-    else if (c->sample.is_unknown)
-        add_remark(c, "the store has not shown whether Curvine wrote its objects: if so, give attributes=metadata");
-    check_end(c, result);
-}
-
-static void check_done(struct ufs_op *op)
-{
-    struct master_ufs_check *c = container_of(op, struct master_ufs_check, op);
-    snprintf(c->message, sizeof(c->message), "%s", op->message);
-    /* An empty bucket prefix is acceptable, but a real directory must exist. */
-    bool empty = op->result == -ENOENT && !(ufs_abilities(c->ufs) & UFS_CAN_RENAME);
-    if (c->freeze && op->result == 0)
-        return master_versions_query(c, c->u->loop, check_end);
-    if (op->result == 0 && needs_sample(c))
-        return master_sample_query(c, sampled);
-    if (!c->writes || (op->result < 0 && !empty))
-        return check_end(c, op->result);
-    if (empty)
-        snprintf(c->message, sizeof(c->message), "the prefix has no objects yet");
-    *op = (struct ufs_op){.deadline_ns = clock_ns() + CHECK_NS};
-    ufs_write(c->ufs, op, &(struct ufs_write){.kind = UFS_WRITE_PROBE, .atomic = c->is_shared}, probe_done);
-}
-
-static void check_open(struct master_ufs_check *c)
-{
-    memcpy(c->params + c->count, c->host.params, c->host.count * sizeof(*c->params));
-    int r = ufs_open(c->u->loop, c->uri, c->params, c->count + c->host.count, &c->ufs, c->message, sizeof(c->message));
-    if (r < 0)
-        return check_end(c, r);
-    c->op = (struct ufs_op){.deadline_ns = c->deadline_ns ?: clock_ns() + CHECK_NS};
-    ufs_check(c->ufs, &c->op, check_done);
-}
-
-static void check_run(struct loop_job *job)
-{
-    struct master_ufs_check *c = container_of(job, struct master_ufs_check, job);
-    list_push_back(&c->u->checks, &c->link);
-    if (c->u->refusing)
-        return check_end(c, -CV_STOPPING);
-    if (c->takes_host_settings)
-        host_settings_find(c->uri, c->params, c->count, &c->host);
-    check_open(c);
-}
-
-void master_ufs_check(struct master_ufs *u, struct master_ufs_check *c)
-{
-    c->u = u;
-    c->job.run = check_run;
-    loop_post(u->loop, &c->job);
 }
 
 /* ---- attachments ------------------------------------------------------------------------------------------------- */
@@ -606,13 +381,13 @@ static int open_ufs(struct master_ufs *u, struct attachment *m, const struct rec
 {
     struct ufs_param *params = NULL;
     unsigned count = 0;
-    char *uri = copy_text(row->uri);
-    int r = copy_params(&row->params, &params, &count);
+    char *uri = master_ufs_copy_text(row->uri);
+    int r = master_ufs_copy_params(&row->params, &params, &count);
     if (r == 0 && !uri)
         r = -ENOMEM;
     if (r == 0)
         r = ufs_open(u->loop, uri, params, count, ret, message, size);
-    free_params(params, count);
+    master_ufs_free_params(params, count);
     free(uri);
     m->params.n = 0;
     if (r == 0 && row->params.bytes)
@@ -671,7 +446,7 @@ static void renew(struct master_ufs *u, struct attachment *m, const struct rec_a
         (row->params.bytes == m->params.n && (!m->params.n || memcmp(row->params.p, m->params.p, m->params.n) == 0)))
         return;
     if (open_attachment(u, m, row) < 0) {
-        close_ufs(u, old);
+        master_ufs_close(u, old);
         return;
     }
     u->closing++;
@@ -708,7 +483,7 @@ static void renew_run(struct loop_job *job)
     u->closing--;
     if (m->closed) {
         free(m);
-        stop_if_done(u);
+        master_ufs_stop_if_done(u);
         return;
     }
     const struct ufs *before = m->ufs;
