@@ -128,6 +128,8 @@ health_has() {
     [[ $(c health --json) == *"$1"* ]]
 }
 
+advice_for() { c health --json | jq -r --arg code "$1" '.. | select(.code? == $code).action'; }
+
 @test "after a reported conflict the mount shows the other object, and the trash keeps our file until a user decides" {
     s3_start data
     echo first | s3_put data appended -
@@ -148,6 +150,7 @@ health_has() {
     until_ok 20 health_has WRITE_CONFLICT
     run -3 c health
     [[ $output =~ :/s/(known|unknown|appended) ]]
+    [[ $(advice_for WRITE_CONFLICT) == *" trash list, then restore --to or purge"* ]]
     c umount m
     run -1 c umount --wait :/s
     has "write conflict"
