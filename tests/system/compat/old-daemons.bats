@@ -134,7 +134,8 @@ drains() {
     until_ok 30 is_migrated
     grep "master.feature_level_max is 12 and counts as 13" master.log
     run -1 old c fs mkdir :/made
-    shown old-client <(echo "$output")
+    echo "$output" >refusal
+    shown old-client refusal
     grep "(cv on .*) refused: it runs a version before 0.7" master.log
     run -1 c fs stat :/made
     drains
