@@ -25,7 +25,7 @@ start_master() {
     c sync flush
     [ "$(cat mirrored/latest mirrored/new-name | xargs)" = "step2 renamed" ]
     seq 3000 | cmp - mirrored/step2/shard
-    [ "$(level)" = 13 ] # level 14 still needs cv upgrade finish
+    [ "$(level)" = 13 ] # later levels still need cv upgrade finish
     c fsck
 }
 
