@@ -20,6 +20,7 @@
 #include "wire/id_map.h"
 
 #define DAY_MS       (24ull * 3600 * 1000)
+#define HUB_PATH     "/hub" /* where the manual attaches hf:// */
 #define NOBODY       65534
 #define NAME_LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-@"
 
@@ -371,6 +372,50 @@ static int service_of(const char *gateway, char out[AUTH_TOKEN_SERVICE_MAX + 1])
                : 0;
 }
 
+static bool is_whole_hub(const struct rec_attachment *a)
+{
+    return a->uri.n == strlen("hf://") && strncasecmp(a->uri.p, "hf://", a->uri.n) == 0;
+}
+
+/* Chooses the attachment for which --hub makes a token, and writes its path. */
+static int choose_hub(struct cli *cli, struct curvine *cv, char out[AUTH_TOKEN_PATH_MAX + 1])
+{
+    struct buf body cleanup(buf_fini) = {0};
+    struct msg_attachment_list_response list;
+    const char *named = cli_value(cli, "attachment");
+    struct text path = TEXT(HUB_PATH);
+    uint32_t count = 0;
+    if (named) {
+        const int status = cli_path(cli, named, &named);
+        if (status != CLI_OK)
+            return status;
+        path = text_of(named);
+        while (path.n && path.p[path.n - 1] == '/')
+            path.n--;
+    }
+    const int r = cli_attachment_list(cv, &body, &list);
+    if (r < 0)
+        return cli_fail(cli, r, NULL, "list the attachments");
+    rec_for_each (attachment, a, &list.attachments)
+        if (is_whole_hub(&a) && (!named || text_equal(a.path, path))) {
+            path = a.path;
+            count++;
+        }
+    if (named && !count)
+        return cli_usage(cli, "--attachment :%s: hf:// is not attached there; cv mount lists the attachments", named);
+    if (count > 1)
+        return cli_usage(cli,
+                         "hf:// has %u attachments, and a token works for one: add --attachment :" TEXT_FMT
+                         ", or another of cv mount",
+                         count, TEXT_ARG(path));
+    if (path.n > AUTH_TOKEN_PATH_MAX)
+        return cli_fail(cli, -ENAMETOOLONG, NULL, "make a token for :" TEXT_FMT, TEXT_ARG(path));
+    if (!count)
+        print_text(stderr, "hf:// is not attached yet; this token works once it is at :" HUB_PATH "\n");
+    snprintf(out, AUTH_TOKEN_PATH_MAX + 1, TEXT_FMT, TEXT_ARG(path));
+    return CLI_OK;
+}
+
 int cmd_auth_token(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {{"name", OUT_TEXT}, {"expires", OUT_TIME}, {"token", OUT_TEXT}};
@@ -379,7 +424,8 @@ int cmd_auth_token(struct cli *cli, int argc, char **argv)
     struct buf body cleanup(buf_fini) = {0};
     struct order o = {
         .expires_ms = 30 * DAY_MS, .gateway = cli_value(cli, "gateway") ?: "127.0.0.1", .tls = cli_flag(cli, "tls")};
-    char service[AUTH_TOKEN_SERVICE_MAX + 1], token[AUTH_TOKEN_TEXT];
+    char service[AUTH_TOKEN_SERVICE_MAX + 1], token[AUTH_TOKEN_TEXT], hub[AUTH_TOKEN_PATH_MAX + 1];
+    const bool for_hub = cli_flag(cli, "hub attachment");
     uint64_t revision;
     int status = read_order(cli, argc, argv, &o);
     if (status != CLI_OK)
@@ -390,13 +436,15 @@ int cmd_auth_token(struct cli *cli, int argc, char **argv)
         return status;
     if (o.key.role >= AUTH_ADMIN)
         return cli_usage(cli, "tokens are for keys of the roles read-only and read-write");
+    if (for_hub && (status = choose_hub(cli, l.cv, hub)) != CLI_OK)
+        return status;
     int r = client_key_fetch(l.cv, o.key.id, 0, &secret);
     if (r < 0)
         return cli_fail(cli, r, auth_hint(r), "get the secret of '" TEXT_FMT "'", TEXT_ARG(o.key.name));
     const uint64_t ends_ns =
         min(l.status.wall_ns + o.expires_ms * NS_PER_MS, o.key.ends_ns ? o.key.ends_ns : UINT64_MAX);
-    if (cli_flag(cli, "hub"))
-        auth_token_make_for_hub(&secret, ends_ns / NS_PER_S, token);
+    if (for_hub)
+        auth_token_make_for_hub(&secret, ends_ns / NS_PER_S, hub, token);
     else
         auth_token_make(&secret, ends_ns / NS_PER_S, service, o.tls, token);
     if (cli->form == OUT_TABLE) {

@@ -42,8 +42,11 @@ static int authenticate(struct hub_call *c)
     int r = account_find(c->x->gateway->accounts, token.id, &c->x->account);
     if (r < 0)
         return r;
-    if (!auth_token_check(&token, &c->x->account->key, AUTH_TOKEN_FOR_HUB))
-        return hub_refuse(c, 403, NULL, "the token is wrong");
+    const char *attachment = arena_printf(&c->x->arena, "%s/%s", c->x->gateway->root, c->bucket);
+    if (!auth_token_check(&token, &c->x->account->key, attachment))
+        return hub_refuse(c, 403, NULL,
+                          "the token is wrong, or not for '%s': check HF_ENDPOINT, and see cv auth token --help",
+                          c->bucket);
     if (token.ends_s <= clock_wall_ns() / NS_PER_S)
         return hub_refuse(c, 403, NULL, "the token has expired; make another: cv auth token NAME --hub");
     r = exchange_connect(c->x);
@@ -90,10 +93,9 @@ static bool take_route(struct hub_call *c, bool of_api, const char *kind, const 
     return c->run;
 }
 
-static int take_target(struct hub_call *c)
+/* rest: what follows the bucket. */
+static int take_target(struct hub_call *c, const char *rest)
 {
-    const char *rest = c->x->raw_path + (*c->x->raw_path == '/');
-    c->bucket = take_part(c, &rest);
     if (equals(rest, "api/whoami-v2")) {
         c->run = hub_get_user;
         return 0;
@@ -143,10 +145,12 @@ void hub_router_begin(struct exchange *x)
     x->receive = on_body;
     x->end = on_end;
     x->fini = on_fini;
+    const char *rest = x->raw_path + (*x->raw_path == '/');
+    c->bucket = take_part(c, &rest);
     int r = x->head_bytes > EXCHANGE_HEAD_MAX || !x->path
                 ? hub_refuse(c, 400, NULL, "the request holds a zero, or its head has more than 16 KiB")
                 : authenticate(c);
-    r = r ?: take_target(c);
+    r = r ?: take_target(c, rest);
     if (r < 0)
         hub_fail(c, r);
 }

@@ -93,7 +93,7 @@ static int authenticate(struct web_call *c)
     int r = account_find(c->x->gateway->accounts, token.id, &c->x->account);
     if (r < 0)
         return r;
-    if (!auth_token_check(&token, &c->x->account->key, AUTH_TOKEN_FOR_WEBHDFS))
+    if (!auth_token_check(&token, &c->x->account->key, NULL))
         return web_throw(c, 403, denied, "the token is wrong, or only for the Hub's API");
     if (token.ends_s <= clock_wall_ns() / NS_PER_S)
         return web_throw(c, 403, denied, "the token has expired; make another: cv auth token");

@@ -12,6 +12,7 @@
 #define HUB_PURPOSE     "curvine hub token"
 #define HUB_PREFIX      "hf_"
 #define IDENTIFIER_SIZE (AUTH_ID_SIZE + 8)
+#define HUB_MESSAGE_MAX (IDENTIFIER_SIZE + AUTH_TOKEN_PATH_MAX)
 
 static struct text identifier_of(const char *id, uint64_t ends_s, char out[IDENTIFIER_SIZE])
 {
@@ -43,11 +44,23 @@ char *auth_token_make(const struct auth_key *k, uint64_t ends_s, const char *ser
     return out;
 }
 
-char *auth_token_make_for_hub(const struct auth_key *k, uint64_t ends_s, char out[AUTH_TOKEN_TEXT])
+/* Returns what the proof of a token for the Hub's API covers: the identifier, and then the attachment's path. */
+static struct text hub_message(const char *id, uint64_t ends_s, const char *attachment, char out[HUB_MESSAGE_MAX])
 {
+    const size_t n = strlen(attachment);
+    assert(n <= AUTH_TOKEN_PATH_MAX);
+    (void)identifier_of(id, ends_s, out);
+    return (struct text){out, (uint32_t)((char *)mempcpy(out + IDENTIFIER_SIZE, attachment, n) - out)};
+}
+
+char *auth_token_make_for_hub(const struct auth_key *k, uint64_t ends_s, const char *attachment,
+                              char out[AUTH_TOKEN_TEXT])
+{
+    char message[HUB_MESSAGE_MAX];
     uint8_t bytes[IDENTIFIER_SIZE + AUTH_PROOF_SIZE];
     _Static_assert(sizeof(HUB_PREFIX) + 2 * sizeof(bytes) <= AUTH_TOKEN_TEXT, "it fits");
-    auth_key_prove(k, HUB_PURPOSE, identifier_of(k->id, ends_s, (char *)bytes), bytes + IDENTIFIER_SIZE);
+    (void)identifier_of(k->id, ends_s, (char *)bytes);
+    auth_key_prove(k, HUB_PURPOSE, hub_message(k->id, ends_s, attachment, message), bytes + IDENTIFIER_SIZE);
     OPENSSL_buf2hexstr_ex(stpcpy(out, HUB_PREFIX), 2 * sizeof(bytes) + 1, NULL, bytes, sizeof(bytes), '\0');
     return out;
 }
@@ -84,11 +97,11 @@ bool auth_token_parse(const char *text, struct auth_token *ret)
            bytes[1 + IDENTIFIER_SIZE] == AUTH_PROOF_SIZE && take_fields(bytes + 1, bytes + 2 + IDENTIFIER_SIZE, ret);
 }
 
-bool auth_token_check(const struct auth_token *t, const struct auth_key *k, enum auth_token_use use)
+bool auth_token_check(const struct auth_token *t, const struct auth_key *k, const char *hub)
 {
-    char bytes[IDENTIFIER_SIZE];
-    const struct text identifier = identifier_of(t->id, t->ends_s, bytes),
-                      proof = {(const char *)t->proof, sizeof(t->proof)};
-    return auth_key_check(k, PURPOSE, identifier, proof) ||
-           (use == AUTH_TOKEN_FOR_HUB && auth_key_check(k, HUB_PURPOSE, identifier, proof));
+    char message[HUB_MESSAGE_MAX];
+    const struct text proof = {(const char *)t->proof, sizeof(t->proof)};
+    return auth_key_check(k, PURPOSE, identifier_of(t->id, t->ends_s, message), proof) ||
+           (hub && strlen(hub) <= AUTH_TOKEN_PATH_MAX &&
+            auth_key_check(k, HUB_PURPOSE, hub_message(t->id, t->ends_s, hub, message), proof));
 }

@@ -11,6 +11,7 @@
 #include "auth/auth_key.h"
 
 #define AUTH_TOKEN_SERVICE_MAX 127u
+#define AUTH_TOKEN_PATH_MAX    2048u
 #define AUTH_TOKEN_TEXT        320 /* bytes of a token's text, with the final zero */
 
 struct auth_token {
@@ -23,11 +24,13 @@ struct auth_token {
  * swebhdfs://. */
 char *auth_token_make(const struct auth_key *k, uint64_t ends_s, const char *service, bool tls,
                       char out[AUTH_TOKEN_TEXT]);
-char *auth_token_make_for_hub(const struct auth_key *k, uint64_t ends_s, char out[AUTH_TOKEN_TEXT]);
+/* Creates a token that works only for the Hub's API of the attachment at this path of the namespace. */
+char *auth_token_make_for_hub(const struct auth_key *k, uint64_t ends_s, const char *attachment,
+                              char out[AUTH_TOKEN_TEXT]);
 /* Parses a token in Hadoop's form or in the "hf_" form. Returns false if the text is no token of ours. */
 bool auth_token_parse(const char *text, struct auth_token *ret);
 
-/* A token for WebHDFS also serves for the Hub's API, but not the reverse. The proof decides that, since the holder can
- * change a token's form. */
-enum auth_token_use { AUTH_TOKEN_FOR_WEBHDFS, AUTH_TOKEN_FOR_HUB };
-bool auth_token_check(const struct auth_token *t, const struct auth_key *k, enum auth_token_use use);
+/* Verifies a token's proof. hub: the path of the attachment whose Hub API is called; NULL: the request is for WebHDFS. A
+ * token for WebHDFS has all rights of its key, so it also serves for every Hub API. The proof decides that, since the
+ * holder can change a token's form. */
+bool auth_token_check(const struct auth_token *t, const struct auth_key *k, const char *hub);

@@ -168,6 +168,22 @@ print(base64.urlsafe_b64encode(bytes([len(fields) - 32]) + fields[:-32] + bytes(
     [ "$(status_with "$token") $(status_with "$(as_hadoop "$token")") $(status_with "$(c auth token pods)")" = "403 403 200" ]
 }
 
+@test "a token for the Hub works for one attachment" {
+    begin
+    c auth add pods --role read-only >/dev/null
+    status_at() { curl -sS -o /dev/null -w '%{http_code}' -H "Authorization: Bearer $token" "$AWS_ENDPOINT_URL/$1/org/m/resolve/main/config.json"; }
+    c mount hf:// :/public "${hub_params[@]}"
+    token=$(c auth token pods --hub)
+    c mount hf:// :/public2 "${hub_params[@]}"
+    [ "$(status_at public) $(status_at public2) $(status_at public/../public2) $(status_at public%2F..%2Fpublic2)" = "200 403 403 403" ]
+    run -2 c auth token pods --hub
+    has "add --attachment :/public"
+    run -2 c auth token pods --hub --attachment :/none
+    has "hf:// is not attached there"
+    token=$(c auth token pods --hub --attachment :/public2/)
+    [ "$(status_at public) $(status_at public2)" = "403 200" ]
+}
+
 @test "the gateway passes on the Hub's records, also while the Hub is down" {
     begin
     echo '{"tags": ["base_model:mistralai/base"], "pipeline_tag": "fill-mask"}' >hub/models/org/m/record
