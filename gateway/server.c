@@ -497,11 +497,11 @@ static __attribute__((format(printf, 2, 0))) void on_log(void *arg, const char *
 static int start_daemon(struct server *s)
 {
     const struct gateway_options *o = s->gateway->options;
-    char host[ADDRESS_HOST_MAX], port[ADDRESS_PORT_MAX];
+    char host[ADDRESS_HOST_MAX], port[ADDRESS_PORT_MAX], address[ADDRESS_TEXT_MAX];
     uint16_t bound;
     int fd = -1, r = address_split(o->listen, GATEWAY_PORT, host, port);
     if (r == 0)
-        r = http_listen(*host && *host != '*' ? host : NULL, (uint16_t)strtoul(port, NULL, 10), SOMAXCONN, &fd, &bound);
+        r = http_listen(host, (uint16_t)strtoul(port, NULL, 10), &fd, &bound);
     if (r < 0)
         return log_error(r, "listen on %s (gateway.listen)", o->listen);
     const unsigned threads = o->threads ?: host_defaults()->gateway_threads;
@@ -527,9 +527,9 @@ static int start_daemon(struct server *s)
                                  MHD_OPTION_ARRAY, tls, MHD_OPTION_END);
     if (!s->daemon)
         return log_error(-EIO, "start the server");
-    log_info("serving S3 and WebHDFS at http%s://%s:%u", s->certificate ? "s" : "", host, bound);
+    log_info("serving S3 and WebHDFS at http%s://%s", s->certificate ? "s" : "", address_join(host, bound, address));
     if (!s->certificate && !begins(host, "127.") && !equals(host, "::1") && !equals(host, "localhost"))
-        log_warn(0, "content and WebHDFS tokens cross the network in clear: set gateway.tls_cert");
+        log_warn(0, "content and tokens cross the network in clear: set gateway.tls_cert");
     return 0;
 }
 

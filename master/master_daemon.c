@@ -34,6 +34,7 @@
 #include "master/workers/master_workers.h"
 #include "master/writeback/master_writeback.h"
 #include "wire/replica.h"
+#include "base/address.h"
 
 #define MEMORY_BYTES_MAX (32ull << 30) /* the handles of meta_arena.h cannot address more */
 
@@ -298,7 +299,8 @@ int master_start(struct master *m)
     if (r < 0)
         return r;
     m->started = true;
-    snprintf(m->status.address, sizeof(m->status.address), "%s:%u", m->config.options->listen, master_port(m));
+    const char *host = m->config.options->listen;
+    address_join(strcmp(host, "*") == 0 ? "::" : host, master_port(m), m->status.address);
     log_info("listening on %s and %s", m->status.address, m->socket);
     r = master_applier_start(m->applier);
     return r < 0 ? log_error(r, "start the apply thread") : 0;

@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model ranks growth triples suites upgrade released-tests power lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads thresholds unit-threads san-long lint-cppcheck clang-all
+long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model ranks growth triples suites upgrade released-tests power lab lab-packages lab-one-host lab-ipv6 lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads thresholds unit-threads san-long lint-cppcheck clang-all
 # With CV_PURE_APART, check-merge and san leave to "make pure" what it runs.
 sim_check := $(if $(CV_PURE_APART),,sim-check)
 .PHONY: check check-merge programs-build check-build check-long long-status servers unit-first bats-first
@@ -292,7 +292,7 @@ $(O)/nosync/bin/cv-%: $(O)/obj/bin/cv_%.o $(O)/nosync/all.a
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $^ $(all_libs) -o $@
 
 # Packages are built in trees of their releases; the first time makes those (minutes, and needs the mirror of apt).
-.PHONY: lab lab-packages lab-one-host lab-services lab-ansible lab-second-day lab-rpm lab-smoke lab-deps
+.PHONY: lab lab-packages lab-one-host lab-ipv6 lab-services lab-ansible lab-second-day lab-rpm lab-smoke lab-deps
 lab-deps: ## install what the lab needs (debootstrap, systemd-nspawn, rpm)
 	packaging/deps.sh lab-all
 lab: lab-deps ## boot real hosts, install the packages just built, and show what administrators see; as root (T=one-host: one file of tests/external/lab)
@@ -303,6 +303,8 @@ lab-packages: lab-deps ## the same for the content of the deb packages, their ap
 	tests/external/lab/run packages repository
 lab-one-host: lab-deps ## the same for a cluster on one host
 	tests/external/lab/run one-host
+lab-ipv6: lab-deps ## the same for three hosts that have only IPv6
+	LAB_IPV6=1 tests/external/lab/run three-hosts
 lab-services: lab-deps ## the same for the units, on Debian 12 and 13
 	tests/external/lab/run services
 lab-ansible: lab-deps ## the same for the playbooks

@@ -37,6 +37,7 @@
 #include "worker/core/worker_history.h"
 #include "worker/core/worker_master.h"
 #include "worker/worker_server.h"
+#include "base/address.h"
 
 #define STOP_GRACE_MS 3000
 
@@ -383,19 +384,11 @@ int worker_new(const struct worker_config *config, struct worker **ret)
 static void make_advertise(struct worker *w)
 {
     const struct worker_options *o = w->config.options;
-    char host[256] = "localhost";
-    bool any = strcmp(o->listen, "0.0.0.0") == 0 || strcmp(o->listen, "::") == 0 || strcmp(o->listen, "*") == 0;
-    if (o->advertise[0] && strrchr(o->advertise, ':') && o->advertise[strlen(o->advertise) - 1] != ']') {
-        snprintf(w->advertise, sizeof(w->advertise), "%s", o->advertise);
-        return;
-    }
-    if (o->advertise[0])
-        snprintf(host, sizeof(host), "%s", o->advertise);
-    else if (!any)
-        snprintf(host, sizeof(host), strchr(o->listen, ':') ? "[%.200s]" : "%.200s", o->listen);
-    else if (gethostname(host, sizeof(host) - 1) < 0)
-        snprintf(host, sizeof(host), "localhost");
-    snprintf(w->advertise, sizeof(w->advertise), "%s:%u", host, worker_port(w));
+    char name[ADDRESS_HOST_MAX] = "localhost", address[ADDRESS_TEXT_MAX];
+    const char *host = *o->advertise ? o->advertise : !address_is_wildcard(o->listen) ? o->listen : name;
+    (void)gethostname(name, sizeof(name) - 1);
+    snprintf(w->advertise, sizeof(w->advertise), "%s",
+             address_is_complete(host) ? host : address_join(host, worker_port(w), address));
 }
 
 static int start_master(void *arg)

@@ -12,6 +12,7 @@
 #include "base/host.h"
 #include "base/log.h"
 #include "worker/worker_net.h"
+#include "base/address.h"
 
 #define LOOPS_MAX 64
 
@@ -70,8 +71,7 @@ static int listen_on_loop(void *arg)
     const struct worker_options *o = c->s->core->options;
     struct rpc_server *first = c->s->nets[0].rpc;
     char address[320];
-    snprintf(address, sizeof(address), strchr(o->listen, ':') ? "[%s]:%u" : "%s:%u", o->listen, o->port);
-    int r = rpc_server_listen(first, address, 0, 0);
+    int r = rpc_server_listen(first, address_join(o->listen, o->port, address), 0, 0);
     if (r < 0)
         return log_error(r, "listen on %s", address);
     snprintf(address, sizeof(address), "unix:%s", c->socket);

@@ -19,6 +19,7 @@
 #include "conf/data_dirs.h"
 #include "manifest/manifest.h"
 #include "rpc/rpc_incarnation.h"
+#include "base/address.h"
 
 static int check_dirs(struct restore *x, const struct config *config)
 {
@@ -258,10 +259,8 @@ int cmd_restore(struct cli *cli, int argc, char **argv)
         return restore_drill(&x, argv[0]);
     if (argc != 1)
         return cli_usage(cli, "name the directory of a backup");
-    const char *self = x.self, *colon = self ? strrchr(self, ':') : NULL;
-    unsigned long port = colon ? strtoul(colon + 1, NULL, 10) : 0;
-    if (self && (!colon || colon == self || port == 0 || port > 65535))
-        return cli_usage(cli, "--self '%s': expected host:port, where others will reach this host's journal", self);
+    if (x.self && !address_is_complete(x.self))
+        return cli_usage(cli, "--self '%s': expected host:port, where others will reach this host's journal", x.self);
     int status = backup_place_read(cli, &x.place, argv[0]) ?: prepare(&x);
     if (status != CLI_OK)
         return status;

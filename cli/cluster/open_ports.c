@@ -7,6 +7,7 @@
 
 #include "cli/daemons/host.h"
 #include "conf/program.h"
+#include "base/address.h"
 
 #define SHOWN_MAX 6 /* ports in the line for people; the JSON has all */
 
@@ -64,15 +65,14 @@ static void add_http(struct open_ports *p, struct cli *cli)
     if (cli->masters || cli_config(cli, &config) < 0)
         return;
     for (size_t i = 0; i < array_size(sections); i++) {
-        char listen[OPTION_WRITTEN_MAX], port[OPTION_WRITTEN_MAX], address[2 * OPTION_WRITTEN_MAX + 2];
+        char listen[OPTION_WRITTEN_MAX], port[OPTION_WRITTEN_MAX], address[ADDRESS_TEXT_MAX];
         char program[4096];
         program_path(sections[i][1], program, sizeof(program));
         if (program[0] != '/' || /* the program is not installed here */
             config_text(config, sections[i][0], "http_listen", listen, sizeof(listen)) < 0 ||
             config_text(config, sections[i][0], "http_port", port, sizeof(port)) < 0 || strcmp(port, "0") == 0)
             continue;
-        snprintf(address, sizeof(address), strchr(listen, ':') ? "[%s]:%s" : "%s:%s", listen, port);
-        add(p, sections[i][1], address);
+        add(p, sections[i][1], address_join(listen, (uint32_t)strtoul(port, NULL, 10), address));
     }
 }
 

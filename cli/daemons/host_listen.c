@@ -14,11 +14,7 @@
 #include "base/file.h"
 #include "cli/daemons/host.h"
 #include "io/net.h"
-
-static bool is_wildcard(const char *address)
-{
-    return strcmp(address, "0.0.0.0") == 0 || strcmp(address, "::") == 0 || strcmp(address, "*") == 0;
-}
+#include "base/address.h"
 
 bool host_is_loopback(const char *address)
 {
@@ -32,11 +28,10 @@ bool host_is_loopback(const char *address)
 /* Checks that a program of this host can listen on the address. */
 static int try_address(const char *address)
 {
-    char text[300];
+    char text[ADDRESS_TEXT_MAX];
     struct net_address a;
     int fd cleanup(closep) = -1;
-    snprintf(text, sizeof(text), strchr(address, ':') ? "[%.280s]:0" : "%.280s:0", address);
-    int r = net_resolve(text, 0, &a, 1);
+    int r = net_resolve(address_join(address, 0, text), 0, &a, 1);
     return r < 0 ? r : net_listen(&a, 0, &fd);
 }
 
@@ -61,12 +56,14 @@ static const char *set_elsewhere(const struct config *config, const char *host_f
 static int write_file(const char *path, const char *address, const char *master_port)
 {
     struct buf b cleanup(buf_fini) = {0};
+    char master[ADDRESS_TEXT_MAX];
     int r = buf_printf(&b, "# Written by \"cv cluster init\", which changes it: cv cluster init --listen ADDRESS.\n"
                            "# curvine.yaml overrides it.\n");
-    if (!is_wildcard(address) && !host_is_loopback(address)) /* clients cannot use the loopback, so name the master */
+    if (!address_is_wildcard(address) &&
+        !host_is_loopback(address)) /* clients cannot use the loopback, so name the master */
         r = r
-                ?: buf_printf(&b, "cluster:\n  masters: [\"%s%s%s:%s\"]\n", strchr(address, ':') ? "[" : "", address,
-                              strchr(address, ':') ? "]" : "", master_port);
+                ?: buf_printf(&b, "cluster:\n  masters: [\"%s\"]\n",
+                              address_join(address, (uint32_t)strtoul(master_port, NULL, 10), master));
     r = r ?: buf_printf(&b, "master:\n  listen: \"%s\"\nworker:\n  listen: \"%s\"\n", address, address);
     if (!host_is_loopback(address)) /* unused with one voter, but voters added later must reach the journal */
         r = r ?: buf_printf(&b, "journal:\n  listen: \"%s\"\n", address);
@@ -90,16 +87,14 @@ int host_listen(struct cli *cli, const char *address, bool requested)
         return CLI_OK; /* curvine.yaml has chosen the address */
     r = strpbrk(address, "\"\\\n") ? -EINVAL : try_address(address);
     if (r < 0)
-        return cli_fail(cli, r, "an address of this host (ip address), or 0.0.0.0 for all of them", "--listen %s",
-                        address);
+        return cli_fail(cli, r, "an address of this host (ip address), or :: for all of them", "--listen %s", address);
     r = config_text(config, "master", "port", port, sizeof(port));
     if (r == 0)
         r = write_file(path, address, port);
     if (r < 0)
         return cli_fail(cli, r, "be root: sudo cv cluster init", "write '%s'", path);
     if (host_is_loopback(address))
-        cli_say(cli, "listens on %s: only this host can reach it. For others: cv cluster init --listen 0.0.0.0\n",
-                address);
+        cli_say(cli, "listens on %s: only this host can reach it. For others: cv cluster init --listen ::\n", address);
     else
         cli_say(cli,
                 "listens on %s: unless the cluster is closed, whoever reaches its ports can do everything; cv cluster "

@@ -11,19 +11,15 @@
 #include "cli/doctor/doctor_host.h"
 #include "cli/release.h"
 #include "io/net.h"
+#include "base/address.h"
 
 static int try_port(const char *listen, uint32_t port)
 {
-    char text[300];
+    char text[ADDRESS_TEXT_MAX];
     struct net_address a;
-    int fd cleanup(closep) = -1, one = 1;
-    snprintf(text, sizeof(text), strchr(listen, ':') ? "[%.280s]:%" PRIu32 : "%.280s:%" PRIu32, listen, port);
-    int r = net_resolve(text, 0, &a, 1);
-    r = r < 0 ? r : net_socket(&a, &fd);
-    if (r < 0)
-        return r;
-    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
-    return bind(fd, &a.any, a.n) < 0 ? -errno : 0;
+    int fd cleanup(closep) = -1;
+    int r = net_resolve(address_join(listen, port, text), 0, &a, 1);
+    return r < 0 ? r : net_listen(&a, 0, &fd);
 }
 
 /* Returns whether this is the port of the journal in a cluster with only one journal. Such a journal does not listen on
@@ -58,7 +54,8 @@ static void check_port(struct doctor *d, const struct doctor_dir *dir, const str
         snprintf(action, sizeof(action), "choose %s.%s above 1023", dir->section, port_key);
         doctor_say(d, DOCTOR_WRONG, action, "port %" PRIu32 " of %s is root's", *port, dir->program);
     } else if (r < 0 && r != -EADDRINUSE) {
-        snprintf(action, sizeof(action), "set %s.%s to an address of this host, or 0.0.0.0", dir->section, listen_key);
+        snprintf(action, sizeof(action), "set %s.%s to an address of this host, or '::' for all", dir->section,
+                 listen_key);
         doctor_say(d, DOCTOR_WRONG, action, "%s cannot listen on '%s'", dir->program, *listen);
     }
 }

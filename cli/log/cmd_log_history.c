@@ -12,6 +12,7 @@
 #include "cli/rpc/process_list.h"
 #include "report/rows.h"
 #include "wire/membership.h"
+#include "base/address.h"
 
 struct history {
     struct log_view view;
@@ -64,7 +65,8 @@ static bool path_matches(struct text path, struct text wanted, bool or_above)
 static bool is_host(struct text name, const char *host)
 {
     const size_t n = strlen(host);
-    return name.n && name.n >= n && memcmp(name.p, host, n) == 0 && (name.n == n || name.p[n] == ':');
+    return address_has_host(name, text_of(host)) ||
+           (name.n && name.n >= n && memcmp(name.p, host, n) == 0 && (name.n == n || name.p[n] == ':'));
 }
 
 static bool is_wanted(const struct history *h, enum history_stream stream, const struct rec_history_entry *e)

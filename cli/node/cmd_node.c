@@ -21,6 +21,7 @@
 #include "client/rpc/cluster_map.h"
 #include "wire/meta_flags.h"
 #include "wire/operate.h"
+#include "base/address.h"
 
 #define WAIT_MS   600000
 #define ID_DIGITS 16
@@ -56,9 +57,8 @@ static bool is_id(const char *name)
 
 static bool has_name(const struct rec_worker *w, const char *name)
 {
-    const char *colon = memrchr(w->address.p, ':', w->address.n);
-    struct text host = {w->address.p, colon ? (uint32_t)(colon - w->address.p) : w->address.n}, t = text_of(name);
-    return text_equal(w->address, t) || text_equal(host, t) || text_equal(w->host, t) ||
+    const struct text t = text_of(name);
+    return text_equal(w->address, t) || address_has_host(w->address, t) || text_equal(w->host, t) ||
            (is_id(name) && strtoull(name, NULL, 16) == w->worker);
 }
 

@@ -13,6 +13,7 @@
 #include "cli/rpc/records.h"
 #include "wire/operate.h"
 #include "wire/worker_map.h"
+#include "base/address.h"
 
 #define POLL_MS 5000
 #define MAP_MS  3000
@@ -122,9 +123,7 @@ int node_set_refresh(struct node_set *s)
 
 static bool is_at(const struct set_node *n, struct text host)
 {
-    const char *colon = memrchr(n->address.p, ':', n->address.n);
-    return host.n && (text_equal(n->host, host) ||
-                      (colon && text_equal((struct text){n->address.p, (uint32_t)(colon - n->address.p)}, host)));
+    return host.n && (text_equal(n->host, host) || address_has_host(n->address, host));
 }
 
 /* Returns whether the name refers to the master beside this voter. Such a name selects the voter, since a master and

@@ -14,6 +14,7 @@
 #include "cli/rpc/cluster_view.h"
 #include "cli/rpc/connect.h"
 #include "rpc/rpc_client.h"
+#include "base/address.h"
 
 #define CHANGE_MS   30000
 #define CATCH_UP_MS 600000
@@ -48,11 +49,8 @@ static int read_request(struct cli *cli, struct change_request *w, int argc, int
 
 static int check_address(struct cli *cli, const char *address)
 {
-    const char *colon = strrchr(address, ':');
-    size_t digits = colon ? strspn(colon + 1, "0123456789") : 0;
-    unsigned long port = digits && digits <= 5 && !colon[1 + digits] ? strtoul(colon + 1, NULL, 10) : 0;
-    if (!port || port > 65535 || colon == address || strlen(address) >= RAFT_VIEW_ADDRESS)
-        return cli_usage(cli, "'%s': expected host:port of a cv-journal, e.g. node4:8996", address);
+    if (!address_is_complete(address) || strlen(address) >= RAFT_VIEW_ADDRESS)
+        return cli_usage(cli, "'%s': expected host:port of a cv-journal, e.g. node4:8996 or [fd00::4]:8996", address);
     return CLI_OK;
 }
 
@@ -118,10 +116,9 @@ static int check_reached(struct cli *cli, const char *address)
             continue;
         snprintf(at, sizeof(at), TEXT_FMT, TEXT_ARG(self.address));
         if (host_is_loopback(at))
-            status =
-                cli_fail(cli, -EADDRNOTAVAIL,
-                         "on that host: cv cluster init --listen 0.0.0.0, then systemctl restart cv-master cv-worker",
-                         "the master at %s can be reached only from its own host; add %s", at, address);
+            status = cli_fail(cli, -EADDRNOTAVAIL,
+                              "on that host: cv cluster init --listen ::, then systemctl restart cv-master cv-worker",
+                              "the master at %s can be reached only from its own host; add %s", at, address);
     }
     return status;
 }

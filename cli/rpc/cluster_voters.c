@@ -15,6 +15,7 @@
 #include "base/error.h"
 #include "cli/release.h"
 #include "cli/rpc/connect.h"
+#include "base/address.h"
 
 #define ONE_MS    3000 /* the timeout for the status of one master */
 #define GRACE_MS  700  /* the wait for the other masters, once the leader has responded */
@@ -353,12 +354,6 @@ int cluster_view_fail_voters(struct cli *cli, const struct cluster_view *v, int 
 
 /* ---- names ---------------------------------------------------------------------------------------------------------------- */
 
-static bool is_host_of(const char *name, const char *address)
-{
-    const char *colon = strrchr(address, ':');
-    return colon && strlen(name) == (size_t)(colon - address) && memcmp(name, address, strlen(name)) == 0;
-}
-
 int raft_view_resolve(const struct raft_view *v, const char *name, const struct raft_view_member **ret,
                       uint64_t *ret_id)
 {
@@ -370,7 +365,7 @@ int raft_view_resolve(const struct raft_view *v, const char *name, const struct 
         const struct raft_view_member *m = &v->members[i];
         char id[17];
         bool is = (hex && strncasecmp(raft_node_text(m->id, id), name, n) == 0) || strcmp(m->address, name) == 0 ||
-                  strcmp(m->client_address, name) == 0 || is_host_of(name, m->address);
+                  strcmp(m->client_address, name) == 0 || address_has_host(text_of(m->address), text_of(name));
         if (is && found)
             return -ENOTUNIQ;
         if (is)

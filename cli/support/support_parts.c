@@ -17,6 +17,7 @@
 #include "cli/support/support.h"
 #include "conf/common_options.h"
 #include "io/net.h"
+#include "base/address.h"
 
 #define WORDS_MAX 32
 
@@ -105,14 +106,14 @@ static int get_by_tls(int fd, const char *address)
 
 static int from_metrics(struct cli *cli, char *section)
 {
-    char host[OPTION_WRITTEN_MAX], port[OPTION_WRITTEN_MAX], address[2 * OPTION_WRITTEN_MAX + 4];
+    char host[OPTION_WRITTEN_MAX], port[OPTION_WRITTEN_MAX], address[ADDRESS_TEXT_MAX];
     const struct config *config;
     struct net_address a;
     if (cli->masters || cli_config(cli, &config) < 0 ||
         config_text(config, section, "http_listen", host, sizeof(host)) < 0 ||
         config_text(config, section, "http_port", port, sizeof(port)) < 0 || strcmp(port, "0") == 0)
         return CLI_OK;
-    snprintf(address, sizeof(address), strchr(host, ':') ? "[%s]:%s" : "%s:%s", host, port);
+    address_join(address_is_wildcard(host) ? "127.0.0.1" : host, (uint32_t)strtoul(port, NULL, 10), address);
     int r = net_resolve(address, 0, &a, 1);
     int fd cleanup(closep) = r < 0 ? -1 : socket(a.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0 || connect(fd, &a.any, a.n) < 0)

@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "journal/driver/journal_status.h"
+#include "base/address.h"
 
 enum {
     POLL_NS = NS_PER_S,
@@ -152,11 +153,8 @@ int journal_peers_new(const struct journal_peers_options *options, struct journa
     list_init(&p->peers);
     list_init(&p->in);
     loop_timer_init(&p->poll_timer, on_poll_timer);
-    bool v6 = strchr(options->listen, ':') && options->listen[0] != '[';
-    char text[NET_TEXT_MAX];
-    if (snprintf(text, sizeof(text), v6 ? "[%s]:%u" : "%s:%u", options->listen, options->port) >= (int)sizeof(text))
-        return -ENAMETOOLONG;
-    int r = net_resolve(text, 0, &p->listen, 1);
+    char text[ADDRESS_TEXT_MAX];
+    int r = net_resolve(address_join(options->listen, options->port, text), 0, &p->listen, 1);
     if (r < 0)
         return r;
     net_text(&p->listen, p->address);

@@ -13,6 +13,7 @@
 #include "conf/data_dirs.h"
 #include "journal/driver/journal_status.h"
 #include "journal/tool/journal_tool_internal.h"
+#include "base/address.h"
 
 enum { NAME_MAX_SIZE = 64 };
 
@@ -21,10 +22,10 @@ enum { NAME_MAX_SIZE = 64 };
 static int make_member(const struct tool *t, const char *address, const char *beside, uint64_t id,
                        struct raft_member *ret)
 {
-    char port[OPTION_WRITTEN_MAX];
+    char port[OPTION_WRITTEN_MAX], host[ADDRESS_HOST_MAX], own_port[ADDRESS_PORT_MAX];
     const char *colon = strrchr(address, ':');
     int r = config_text(t->config, "master", "port", port, sizeof(port));
-    if (r < 0 || !colon || colon == address || !colon[1])
+    if (r < 0 || address_split(address, 0, host, own_port) < 0 || !*host)
         return -EINVAL;
     *ret = (struct raft_member){.id = id, .role = RAFT_VOTER};
     int n = snprintf(ret->raft_address, sizeof(ret->raft_address), "%s", address);

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "master/net/master_lock_waits.h"
 #include "master/net/master_net.h"
+#include "base/address.h"
 
 #define LOOPS_MAX 64
 
@@ -86,8 +87,7 @@ static int listen_on_loop(void *arg)
     const struct master_options *o = s->o.options;
     char address[320];
     struct rpc_server *first = s->nets[0].rpc;
-    snprintf(address, sizeof(address), strchr(o->listen, ':') ? "[%s]:%u" : "%s:%u", o->listen, o->port);
-    int r = rpc_server_listen(first, address, 0, 0);
+    int r = rpc_server_listen(first, address_join(o->listen, o->port, address), 0, 0);
     if (r < 0)
         return log_error(r, "listen on %s", address);
     if (!s->o.socket)

@@ -44,6 +44,32 @@ int address_split(const char *text, uint16_t default_port, char host[ADDRESS_HOS
     return 0;
 }
 
+char *address_join(const char *host, uint32_t port, char out[ADDRESS_TEXT_MAX])
+{
+    snprintf(out, ADDRESS_TEXT_MAX, strchr(host, ':') && *host != '[' ? "[%.255s]:%u" : "%.255s:%u", host,
+             (uint16_t)port);
+    return out;
+}
+
+bool address_is_complete(const char *text)
+{
+    char host[ADDRESS_HOST_MAX], port[ADDRESS_PORT_MAX];
+    return address_split(text, 0, host, port) == 0 && *host && strcmp(port, "0") != 0;
+}
+
+bool address_has_host(struct text address, struct text host)
+{
+    const char *colon = address.n ? memrchr(address.p, ':', address.n) : NULL;
+    const struct text its = {address.p, colon ? (uint32_t)(colon - address.p) : 0};
+    return host.n && (text_equal(its, host) ||
+                      (its.n > 2 && *its.p == '[' && text_equal((struct text){its.p + 1, its.n - 2}, host)));
+}
+
+bool address_is_wildcard(const char *host)
+{
+    return !*host || strcmp(host, "*") == 0 || strcmp(host, "::") == 0 || strcmp(host, "0.0.0.0") == 0;
+}
+
 bool address_is_host(const char *host)
 {
     struct in6_addr v6;

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "base/address.h"
 #include "base/error.h"
 
 #define OPTIONS_DEF    "conf/cluster_options.def"
@@ -37,15 +38,10 @@ const struct option_section log_section = {
     OPTION_SECTION("log", "the log of every program, on its standard error", struct log_options, log_rows),
 };
 
-static bool is_everywhere(const char *host)
-{
-    return strcmp(host, "*") == 0 || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
-}
-
 int ports_check(const char *listen, uint32_t port, const char *http_listen, uint32_t http_port, char *why, size_t size)
 {
     if (!port || port != http_port ||
-        (strcmp(listen, http_listen) != 0 && !is_everywhere(listen) && !is_everywhere(http_listen)))
+        (strcmp(listen, http_listen) != 0 && !address_is_wildcard(listen) && !address_is_wildcard(http_listen)))
         return 0;
     snprintf(why, size, "http_port: %u is the other port, too", port);
     return -CV_CONFIG_BAD;

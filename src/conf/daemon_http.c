@@ -11,6 +11,7 @@
 #include "conf/common_options.h"
 #include "conf/daemon_internal.h"
 #include "conf/json.h"
+#include "base/address.h"
 
 static int page_metrics(void *arg, struct buf *out)
 {
@@ -141,7 +142,8 @@ int daemon_http(struct daemon *d, const char *listen, uint32_t port)
     const struct http_tls tls = {c->tls_cert, *c->tls_key ? c->tls_key : c->tls_cert};
     d->https = c->http_tls;
     int r = http_start(listen, (uint16_t)port, d->https ? &tls : NULL, d->pages, DAEMON_PAGES, &d->http);
-    return r < 0 ? log_error(r, "http: listen on %s:%u", listen, port) : 0;
+    char address[ADDRESS_TEXT_MAX];
+    return r < 0 ? log_error(r, "http: listen on %s", address_join(listen, port, address)) : 0;
 }
 
 uint16_t daemon_http_port(const struct daemon *d)

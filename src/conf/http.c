@@ -5,13 +5,14 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <microhttpd.h>
-#include <netdb.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/error.h"
 #include "conf/http_certificate.h"
+#include "base/address.h"
+#include "io/net.h"
 
 #define TEXT_TYPE "text/plain; charset=utf-8"
 #define TLS_1_3   "NORMAL:-VERS-ALL:+VERS-TLS1.3"
@@ -86,35 +87,19 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
 }
 
 /* We bind the socket ourselves, because libmicrohttpd would not report why a bind failed. */
-int http_listen(const char *address, uint16_t port, int backlog, int *ret_fd, uint16_t *ret_port)
+int http_listen(const char *host, uint16_t port, int *ret_fd, uint16_t *ret_port)
 {
-    char service[8];
-    snprintf(service, sizeof(service), "%u", port);
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE | AI_NUMERICSERV}, *found;
-    if (getaddrinfo(address, service, &hints, &found) != 0)
-        return -EADDRNOTAVAIL;
-    int r = -EADDRNOTAVAIL;
-    for (struct addrinfo *a = found; a && r < 0; a = a->ai_next) {
-        int fd cleanup(closep) = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-        int on = 1;
-        union {
-            struct sockaddr any;
-            struct sockaddr_in v4;
-            struct sockaddr_in6 v6;
-        } bound = {0};
-        socklen_t size = sizeof(bound);
-        if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on)) < 0 ||
-            bind(fd, a->ai_addr, a->ai_addrlen) < 0 || listen(fd, backlog) < 0 ||
-            getsockname(fd, &bound.any, &size) < 0) {
-            r = -errno;
-            continue;
-        }
-        *ret_port = ntohs(bound.any.sa_family == AF_INET6 ? bound.v6.sin6_port : bound.v4.sin_port);
-        *ret_fd = take_fd(fd);
-        r = 0;
-    }
-    freeaddrinfo(found);
-    return r;
+    char text[ADDRESS_TEXT_MAX];
+    struct net_address addresses[NET_CANDIDATES_MAX], bound;
+    int fd cleanup(closep) = -1, r = -EADDRNOTAVAIL;
+    const int count = net_resolve(address_join(host, port, text), 0, addresses, NET_CANDIDATES_MAX);
+    for (int i = 0; i < count && r < 0; i++)
+        r = net_listen(&addresses[i], 0, &fd);
+    if (r < 0 || (r = net_local(fd, &bound)) < 0)
+        return r;
+    *ret_port = net_port(&bound);
+    *ret_fd = take_fd(fd);
+    return 0;
 }
 
 static void on_connection(void *arg, struct MHD_Connection *connection, void **credentials,
@@ -136,7 +121,7 @@ static int open_port(struct http *h, const char *address, uint16_t port)
         {MHD_OPTION_HTTPS_PRIORITIES, 0, (char *)TLS_1_3},
         {MHD_OPTION_END},
     };
-    int fd = -1, r = http_listen(address, port, HTTP_CONNECTIONS_MAX, &fd, &h->port);
+    int fd = -1, r = http_listen(address, port, &fd, &h->port);
     if (r < 0)
         return r;
     errno = 0;

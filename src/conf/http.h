@@ -29,7 +29,7 @@ struct http_tls {
     const char *certificate, *private_key;
 };
 
-/* Serves the n pages, which are borrowed until http_stop(), on the address `listen` ("127.0.0.1", "::1", "0.0.0.0", a
+/* Serves the n pages, which are borrowed until http_stop(), on the address `listen` ("127.0.0.1", "::1", "::", a
  * host name) and `port` (0: any free one). With `tls`, it serves only TLS 1.3, and with NULL plain HTTP. The strings
  * are borrowed too. Errors: -EADDRINUSE; -EADDRNOTAVAIL no address of this host; other errno of socket and bind;
  * -CV_TLS_FAILED, which is logged. */
@@ -47,4 +47,4 @@ DEFINE_CLEANUP(struct http *, http_stop)
 uint16_t http_port(const struct http *h);
 
 /* Opens a listening socket for another libmicrohttpd server. Errors: as http_start(). */
-int http_listen(const char *address, uint16_t port, int backlog, int *ret_fd, uint16_t *ret_port);
+int http_listen(const char *host, uint16_t port, int *ret_fd, uint16_t *ret_port);

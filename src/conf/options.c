@@ -447,8 +447,8 @@ int option_format_default(const struct option_def *o, struct buf *out)
 int option_allowed(const struct option_def *o, struct buf *out)
 {
     static const char *const forms[] = {
-        [OPTION_HOST] = "an address or a name of this host, without a port, such as 0.0.0.0",
-        [OPTION_ADDRESS] = "an address such as node1:8995",
+        [OPTION_HOST] = "an address or a name of this host, without a port, such as 10.0.0.5 or ::",
+        [OPTION_ADDRESS] = "an address such as node1:8995 or [fd00::5]:8995",
         [OPTION_PATH] = "a path such as /srv/curvine",
         [OPTION_SPACE] = "a percentage up to 50%, or a size such as 10GiB",
     };

@@ -54,7 +54,7 @@ int net_parse(const char *text, uint16_t default_port, struct net_address *ret)
     struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = number};
     struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = number};
     const char *name = strcmp(host, "localhost") == 0         ? "127.0.0.1"
-                       : *host == 0 || strcmp(host, "*") == 0 ? "0.0.0.0"
+                       : *host == 0 || strcmp(host, "*") == 0 ? "::"
                                                               : host;
     if (inet_pton(AF_INET, name, &v4.sin_addr) == 1)
         set_inet(ret, (struct sockaddr *)&v4, sizeof(v4));
@@ -87,6 +87,30 @@ int net_resolve(const char *text, uint16_t default_port, struct net_address *ret
 bool net_is_unix(const struct net_address *address)
 {
     return address->any.sa_family == AF_UNIX;
+}
+
+uint16_t net_port(const struct net_address *address)
+{
+    assert(!net_is_unix(address));
+    return ntohs(address->any.sa_family == AF_INET6 ? ((const struct sockaddr_in6 *)&address->any)->sin6_port
+                                                    : ((const struct sockaddr_in *)&address->any)->sin_port);
+}
+
+/* Returns the IPv6 address, or NULL for another family. */
+static const struct in6_addr *ipv6_of(const struct net_address *address)
+{
+    return address->any.sa_family == AF_INET6 ? &((const struct sockaddr_in6 *)&address->any)->sin6_addr : NULL;
+}
+
+/* Turns "::ffff:a.b.c.d" into "a.b.c.d", and "::" into "0.0.0.0". */
+static struct net_address as_ipv4(const struct net_address *address)
+{
+    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(net_port(address))};
+    struct net_address result;
+    memcpy(&v4.sin_addr, ipv6_of(address)->s6_addr + sizeof(struct in6_addr) - sizeof(v4.sin_addr),
+           sizeof(v4.sin_addr));
+    set_inet(&result, (struct sockaddr *)&v4, sizeof(v4));
+    return result;
 }
 
 char *net_text(const struct net_address *address, char *out)
@@ -138,10 +162,18 @@ static bool remove_stale(const struct net_address *address)
 int net_listen(const struct net_address *address, mode_t mode, int *ret)
 {
     int fd cleanup(closep) = -1;
+    struct net_address v4;
     int r = net_socket(address, &fd);
+    if (r == -EAFNOSUPPORT && ipv6_of(address) && IN6_IS_ADDR_UNSPECIFIED(ipv6_of(address))) {
+        v4 = as_ipv4(address);
+        address = &v4;
+        r = net_socket(address, &fd);
+    }
     if (r < 0)
         return r;
-    int one = 1;
+    int one = 1, zero = 0;
+    if (ipv6_of(address)) /* whatever net.ipv6.bindv6only says */
+        setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &zero, sizeof(zero));
     if (!net_is_unix(address))
         setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
     r = bind(fd, &address->any, address->n) < 0 ? -errno : 0;
@@ -171,16 +203,23 @@ int net_pair(int ret[2])
     return socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ret) < 0 ? -errno : 0;
 }
 
+static int unmap(struct net_address *address)
+{
+    if (ipv6_of(address) && IN6_IS_ADDR_V4MAPPED(ipv6_of(address)))
+        *address = as_ipv4(address);
+    return 0;
+}
+
 int net_local(int fd, struct net_address *ret)
 {
     *ret = (struct net_address){.n = sizeof(ret->storage)};
-    return getsockname(fd, &ret->any, &ret->n) < 0 ? -errno : 0;
+    return getsockname(fd, &ret->any, &ret->n) < 0 ? -errno : unmap(ret);
 }
 
 int net_peer(int fd, struct net_address *ret)
 {
     *ret = (struct net_address){.n = sizeof(ret->storage)};
-    return getpeername(fd, &ret->any, &ret->n) < 0 ? -errno : 0;
+    return getpeername(fd, &ret->any, &ret->n) < 0 ? -errno : unmap(ret);
 }
 
 int net_credentials(int fd, struct net_credentials *ret)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Addresses and sockets for the loop. An address is written "host:port", "[v6]:port", ":port" (all interfaces) or
+ * Addresses and sockets for the loop. An address is written "host:port", "[v6]:port", ":port" (like "[::]:port") or
  * "unix:/path". All descriptors made here are non-blocking and close-on-exec. Any thread; only net_resolve may block.
  */
 #pragma once
@@ -20,7 +20,8 @@ struct net_address {
     };
 };
 
-#define NET_TEXT_MAX (sizeof(struct sockaddr_un) + 8)
+#define NET_TEXT_MAX       (sizeof(struct sockaddr_un) + 8)
+#define NET_CANDIDATES_MAX 8 /* so many addresses of one host name are tried */
 
 /* Parses an address without DNS: numbers, "localhost", "*" and unix paths. default_port is used when the text has
  * none; 0: a port is required (but "host:0" is allowed: any free port). Errors: -EINVAL malformed; -ENAMETOOLONG a
@@ -35,9 +36,11 @@ int net_resolve(const char *text, uint16_t default_port, struct net_address *ret
 char *net_text(const struct net_address *address, char *out);
 
 bool net_is_unix(const struct net_address *address);
+/* Returns the port of an address that is not a unix socket's. */
+uint16_t net_port(const struct net_address *address);
 
-/* Creates a listening socket. For TCP it has SO_REUSEADDR, and accepted sockets inherit TCP_NODELAY. For unix,
- * `mode` is that of the socket file, and a stale file is replaced. Errors: -EADDRINUSE somebody listens there;
+/* Creates a listening socket. For TCP it has SO_REUSEADDR, and accepted sockets inherit TCP_NODELAY. "[::]" accepts
+ * both IPv4 and IPv6, and only IPv4 if the kernel has no IPv6. For unix, `mode` is that of the socket file, and a stale file is replaced. Errors: -EADDRINUSE somebody listens there;
  * -EACCES; -EADDRNOTAVAIL. */
 int net_listen(const struct net_address *address, mode_t mode, int *ret);
 
@@ -51,7 +54,7 @@ int net_socket(const struct net_address *address, int *ret);
 /* Creates a connected pair of unix stream sockets. */
 int net_pair(int ret[2]);
 
-/* Return a socket's local address, and its peer's. */
+/* Return a socket's local address, and its peer's. An IPv4 connection to "[::]" has IPv4 addresses. */
 int net_local(int fd, struct net_address *ret);
 int net_peer(int fd, struct net_address *ret);
 

@@ -18,7 +18,6 @@
 #include "rpc/rpc_client.h"
 
 #define TIMEOUT_MAX_MS 10000u
-#define ADDRESSES_MAX  4
 #define PINGS          3
 #define PING_BYTES     8u
 #define LARGE_BYTES    32768u /* the size of the large ping: several jumbo frames */
@@ -124,13 +123,19 @@ static int greet(struct probe *p)
 
 static int take_steps(struct probe *p)
 {
-    struct net_address addresses[ADDRESSES_MAX];
-    int count = net_resolve(p->address, p->role == RPC_MASTER ? MASTER_PORT : 0, addresses, ADDRESSES_MAX), r = -1;
+    struct net_address addresses[NET_CANDIDATES_MAX];
+    int count = net_resolve(p->address, p->role == RPC_MASTER ? MASTER_PORT : 0, addresses, NET_CANDIDATES_MAX), r = -1;
     if (count < 0)
         return count;
     p->result.reached = PROBE_RESOLVED;
-    for (int i = 0; i < count && r < 0; i++)
+    /* Like a client, go on with the next address if one is silent. Each gets half of the time that is left. */
+    const uint64_t deadline_ns = p->deadline_ns;
+    for (int i = 0; i < count && r < 0; i++) {
+        const uint64_t now_ns = min(clock_ns(), deadline_ns);
+        p->deadline_ns = i + 1 < count ? now_ns + (deadline_ns - now_ns) / 2 : deadline_ns;
         r = connect_to(p, &addresses[i]);
+    }
+    p->deadline_ns = deadline_ns;
     if (r < 0 || p->role == RPC_JOURNAL)
         return r;
     p->result.reached = PROBE_CONNECTED;

@@ -30,9 +30,14 @@ def plan(looks: dict, voters: list[str]) -> dict:
     return {'id': str(uuid.uuid4()), 'founds': True}
 
 
+def with_port(host: str, port: int) -> str:
+    """An IPv6 address gets brackets."""
+    return f'[{host}]:{port}' if ':' in host else f'{host}:{port}'
+
+
 def addresses(hosts: list[str], hostvars: dict, port: int) -> list[str]:
     """Sorted, so that the order of the inventory changes no configuration."""
-    return sorted(f"{hostvars[host].get('curvine_address', host)}:{port}" for host in hosts)
+    return sorted(with_port(hostvars[host].get('curvine_address', host), port) for host in hosts)
 
 
 def package_file(name: str, directory: str, manager: str) -> str:
@@ -46,4 +51,4 @@ def package_file(name: str, directory: str, manager: str) -> str:
 
 class FilterModule:
     def filters(self) -> dict:
-        return {'plan': plan, 'addresses': addresses, 'package_file': package_file}
+        return {'plan': plan, 'addresses': addresses, 'with_port': with_port, 'package_file': package_file}

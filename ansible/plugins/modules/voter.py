@@ -34,7 +34,7 @@ def founding(address: str, founders: list[str], journal_only: list[str]) -> dict
 
 
 def dead_member(members: list[dict], name: str) -> str:
-    found = [m for m in members if name in (m['address'], m['address'].rpartition(':')[0])]
+    found = [m for m in members if name in (m['address'], m['address'].rpartition(':')[0].strip('[]'))]
     if len(found) != 1:
         raise Failed(f"{name} names no single member of {', '.join(m['address'] for m in members)}")
     if found[0]['role'] != 'silent':
@@ -46,7 +46,7 @@ def joining(status: dict, address: str, replaces: str | None) -> dict:
     old = dead_member(status['members'], replaces) if replaces else None
     if any(m['address'] == address and m['node'] != old for m in status['members']):
         raise Failed(f'{address} is a voter, but its journal has no data. Mount its disk; if the data is lost, '
-                     f"run curvine.cluster.replace_master -e curvine_dead={address.rpartition(':')[0]}")
+                     f"run curvine.cluster.replace_master -e curvine_dead={address.rpartition(':')[0].strip('[]')}")
     return {'replaces': old, 'command': ['join', '--incarnation', str(status['incarnation'])]}
 
 

@@ -38,10 +38,10 @@
 {{- end -}}
 {{- $ours := dict
   "cluster" (dict "masters" (splitList "," (include "curvine.masters" .)) "run_dir" "/run/curvine")
-  "journal" (dict "dir" "/var/lib/curvine/journal" "port" 8996 "http_listen" "0.0.0.0" "http_port" 9004)
-  "master" (dict "dir" "/var/lib/curvine/master" "port" 8995 "http_listen" "0.0.0.0" "http_port" 9001)
-  "worker" (dict "dirs" $dirs "port" 8997 "http_listen" "0.0.0.0" "http_port" 9002)
-  "fuse" (dict "allow_other" true "http_listen" "0.0.0.0" "http_port" 9005) -}}
+  "journal" (dict "dir" "/var/lib/curvine/journal" "port" 8996 "http_listen" "::" "http_port" 9004)
+  "master" (dict "dir" "/var/lib/curvine/master" "port" 8995 "http_listen" "::" "http_port" 9001)
+  "worker" (dict "dirs" $dirs "port" 8997 "http_listen" "::" "http_port" 9002)
+  "fuse" (dict "allow_other" true "http_listen" "::" "http_port" 9005) -}}
 {{- if .Values.workers.temporary }}{{ $_ := set $ours.worker "temporary" true }}{{ end -}}
 {{- if (.Values.tls).secret -}}
 {{- if ne .Values.key.access "tls" }}{{ fail "tls.secret needs key.access=tls" }}{{ end -}}

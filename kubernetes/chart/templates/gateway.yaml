@@ -23,7 +23,7 @@ spec:
       containers:
         - name: gateway
           {{- include "curvine.container" . | nindent 10 }}
-          command: [cv-gateway, --set, "gateway.listen=0.0.0.0:9900", --set, gateway.http_listen=0.0.0.0, --set, gateway.http_port=9006]
+          command: [cv-gateway, --set, "gateway.listen=[::]:9900", --set, "gateway.http_listen=::", --set, gateway.http_port=9006]
           args:
             - --set=gateway.group={{ include "curvine.name" . }}-gateway
             {{- if .Values.gateway.tlsSecret }}

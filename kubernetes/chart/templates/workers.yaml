@@ -86,8 +86,8 @@ spec:
               cv-worker --set worker.host=$NODE
               {{- with $reserve }} --set worker.reserve_bytes={{ . }}{{ end }}
               {{- with .Values.rdma }} --set worker.rdma={{ . }}{{ end }}
-              {{- /* A certificate cannot list the addresses of pods, but it can cover their names. */}}
-              --set worker.advertise={{ if (.Values.tls).secret }}${POD_IP//./-}.{{ .Release.Namespace }}.pod.{{ .Values.clusterDomain }}{{ else }}$POD_IP{{ end }}
+              {{- /* A certificate cannot list the addresses of pods, but it can cover their names. IPv6 needs brackets. */}}
+              --set worker.advertise={{ if (.Values.tls).secret }}${POD_IP//[.:]/-}.{{ .Release.Namespace }}.pod.{{ .Values.clusterDomain }}{{ else }}"${POD_IP/*:*/[$POD_IP]}"{{ end }}
               {{- if .Values.workers.rackLabel }} --set "worker.rack=$$(cat /run/curvine/rack)"{{ end }}
           env:
             {{- include "curvine.storeEnv" . | nindent 12 }}

@@ -85,6 +85,15 @@ ask() { jq -cr "$1" "$BATS_TEST_TMPDIR/all.json"; }
     run -1 helm template curvine "$CHART" --set tls.secret=own
 }
 
+@test "a worker announces its pod's address of either family, and no port takes only IPv4" {
+    announced() { POD_IP=$1 bash -c "echo $(ask "$WORKER.containers[0].command[2]" | sed 's/.*worker.advertise=\([^ ]*\).*/\1/')"; }
+    render --set "$ALL"
+    [ "$(announced 192.0.2.5) $(announced 2001:db8::5)" = "192.0.2.5 [2001:db8::5]" ]
+    run -1 grep -F 0.0.0.0 "$BATS_TEST_TMPDIR/all.yaml"
+    render --set key.access=tls,tls.secret=own
+    [ "$(announced 192.0.2.5) $(announced 2001:db8::5)" = "192-0-2-5.ns.pod.cluster.local 2001-db8--5.ns.pod.cluster.local" ]
+}
+
 @test "pods choose only nodes on which they run, in one zone on request, and within the user's own affinity" {
     render --set "$ALL,zone=a,image.architectures={arm64}" --set-json 'workers.affinity={"nodeAffinity": {
         "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [

@@ -12,12 +12,12 @@ teardown() { lab_end_test; }
 
 writes_by_rdma() {
     lab_sh client 'dd if=/dev/urandom of=/mnt/my-scratch/f bs=1M count=4 conv=fsync' &&
-        lab_in curl -s "http://$(lab_ip a):9002/metrics" | grep '^curvine_rpc_rdma_bytes_in_total.* [1-9]'
+        lab_in curl -s "http://$(lab_address a 9002)/metrics" | grep '^curvine_rpc_rdma_bytes_in_total.* [1-9]'
 }
 
 @test "one variable turns RDMA on, and the next run changes nothing" {
     inventory masters=a workers=a clients=client
-    printf 'curvine_rdma: tcp\ncurvine_metrics_listen: 0.0.0.0\n' > "$SITE/group_vars/all/rdma.yml"
+    printf 'curvine_rdma: tcp\ncurvine_metrics_listen: "::"\n' > "$SITE/group_vars/all/rdma.yml"
     play site
     [ "$(lab_run a systemctl show -P PrivateDevices cv-worker)" = no ]
     lab_until 60 lab_sh client 'cv doctor network | grep "RDMA works"'

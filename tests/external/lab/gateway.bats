@@ -16,12 +16,12 @@ smb() { lab_sh client 'smbclient -U root%pw //127.0.0.1/curvine -c "$1"' "$1"; }
 
 s3() { # PATH [OPTION...]
     lab_in curl -fsS --noproxy '*' --aws-sigv4 aws:amz:us-east-1:s3 --user "$(cat "$SITE/s3.key")" \
-        -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:2}" "http://$(lab_ip client):9900$1"
+        -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:2}" "http://$(lab_address client 9900)$1"
 }
 
 @test "one run gives a gateway that serves a scratch directory and an attached bucket" {
     inventory masters=a workers=a clients=client gateways=client
-    printf '%s\n' 'curvine_gateway_listen: 0.0.0.0:9900' 'curvine_samba: /mnt/my-scratch' 'curvine_access: closed' \
+    printf '%s\n' 'curvine_gateway_listen: "[::]:9900"' 'curvine_samba: /mnt/my-scratch' 'curvine_access: closed' \
         >> "$SITE/group_vars/all/curvine.yml"
     play site
     lab_run client test ! -e /etc/curvine/cluster.key

@@ -15,6 +15,8 @@
 #   lab_until SECONDS CMD...       run CMD until it succeeds; fails, showing its last output, when the time is up
 #   lab_journals                   keep the journals of all hosts below build/lab, show their last lines (teardown does it after a failure)
 #
+# With LAB_IPV6=1, the hosts have only IPv6 addresses, apart from their loopback.
+#
 # What befalls hosts:
 #   lab_reboot HOST                as its administrator does, and wait until it is up
 #   lab_power_off HOST             at once: nothing is said to anybody; lab_power_on HOST: boot it again
@@ -34,6 +36,8 @@ LAB_SOURCE=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 : "${LAB:=${BATS_FILE_TMPDIR:+$BATS_FILE_TMPDIR/lab}}"
 export LAB
 export LC_ALL=C.UTF-8
+lab_net=10.87.0. lab_prefix=24
+[ -z "${LAB_IPV6:-}" ] || lab_net=fd87:: lab_prefix=64
 
 lab_needs() {
     local p d why
@@ -111,7 +115,7 @@ lab_up() {
     local spec n=0
     mkdir -p "$LAB"
     unshare --fork --pid --kill-child=KILL --mount --propagation private --mount-proc --net --ipc \
-        "$LAB_SOURCE/tests/external/lab/init" "$LAB" < /dev/null > "$LAB/init.log" 2>&1 3>&- &
+        "$LAB_SOURCE/tests/external/lab/init" "$LAB" "${lab_net}1/$lab_prefix" < /dev/null > "$LAB/init.log" 2>&1 3>&- &
     echo $! > "$LAB/unshare.pid"
     setsid "$LAB_SOURCE/tests/external/lab/watcher" $$ < /dev/null > /dev/null 2>&1 3>&- &
     lab_until 10 test -e "$LAB/up" || { cat "$LAB/init.log" >&2; return 1; }
@@ -119,10 +123,10 @@ lab_up() {
     echo "/sys/fs/cgroup/curvine-lab-$(cat "$LAB/unshare.pid")" > "$LAB/cgroup"
     lab_in mkdir "$(cat "$LAB/cgroup")"
     echo "127.0.0.1 localhost" > "$LAB/hosts"
-    echo "10.87.0.1 lab" >> "$LAB/hosts"
+    echo "${lab_net}1 lab" >> "$LAB/hosts"
     for spec in "$@"; do
         n=$((n + 1))
-        echo "10.87.0.$((10 + n)) ${spec%%=*}" >> "$LAB/hosts"
+        echo "$lab_net$((10 + n)) ${spec%%=*}" >> "$LAB/hosts"
     done
     for spec in "$@"; do lab_make "${spec%%=*}" "${spec#*=}" || return 1; done
     for spec in "$@"; do lab_power_on "${spec%%=*}" nowait; done
@@ -168,7 +172,8 @@ lab_until() {
 }
 
 lab_ip() { awk -v name="$1" '$2 == name { print $1 }' "$LAB/hosts"; }
-lab_hosts() { awk '/^10/ && $2 != "lab" { print $2 }' "$LAB/hosts"; }
+lab_address() { if [ -n "${LAB_IPV6:-}" ]; then echo "[$(lab_ip "$1")]:$2"; else echo "$(lab_ip "$1"):$2"; fi; } # HOST PORT
+lab_hosts() { awk '$2 != "localhost" && $2 != "lab" { print $2 }' "$LAB/hosts"; }
 
 # ---- hosts -----------------------------------------------------------------------------------------------------------------------
 
@@ -182,7 +187,8 @@ lab_make() {
     mkdir -p "$dir/upper/etc/systemd/network" "$dir/upper/etc/systemd/journald.conf.d"
     echo "$name" > "$dir/upper/etc/hostname"
     cp "$LAB/hosts" "$dir/upper/etc/hosts"
-    printf '[Match]\nName=host0\n[Network]\nAddress=%s/24\nLinkLocalAddressing=no\n' "$(lab_ip "$name")" > "$dir/upper/etc/systemd/network/10-lab.network"
+    printf '[Match]\nName=host0\n[Network]\nAddress=%s\nLinkLocalAddressing=no\nIPv6DuplicateAddressDetection=0\n' "$(lab_ip "$name")/$lab_prefix" \
+        > "$dir/upper/etc/systemd/network/10-lab.network"
     printf '[Journal]\nStorage=persistent\n' > "$dir/upper/etc/systemd/journald.conf.d/lab.conf"
     : > "$dir/upper/etc/machine-id"
     # "apt install" as it stands in documents: nobody is there to say yes.
@@ -306,12 +312,12 @@ lab_heal() { lab_in ip link set "vb-$1" up; }
 lab_s3() {
     local bucket
     "$LAB_SOURCE/tests/s3/install" > /dev/null 3>&- || return 1
-    lab_s3_url=http://10.87.0.1:9000
+    lab_s3_url=http://$(lab_address lab 9000)
     export S3_ENDPOINT=$lab_s3_url S3_ACCESS=lab-access S3_SECRET=lab-secret S3_REGION=eu-test-1 lab_s3_url
     lab_s3_params="--param endpoint=$lab_s3_url --param region=$S3_REGION --param access_key=$S3_ACCESS --param secret_key=$S3_SECRET"
     mkdir -p "$LAB/s3"
-    lab_in setsid "$LAB_SOURCE/tests/s3/serve" 10.87.0.1:9000 "$LAB/s3/" < /dev/null > "$LAB/s3/log" 2>&1 3>&- &
-    lab_until 20 lab_in curl -s -o /dev/null $lab_s3_url || { cat "$LAB/s3/log" >&2; return 1; }
+    lab_in setsid "$LAB_SOURCE/tests/s3/serve" "$(lab_address lab 9000)" "$LAB/s3/" < /dev/null > "$LAB/s3/log" 2>&1 3>&- &
+    lab_until 20 lab_in curl -s -o /dev/null "$lab_s3_url" || { cat "$LAB/s3/log" >&2; return 1; }
     for bucket in "$@"; do lab_in "$LAB_SOURCE/tests/s3/s3-client" bucket "$bucket"; done
 }
 

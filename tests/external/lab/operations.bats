@@ -74,7 +74,7 @@ setup_cluster_id() { cluster=$(cat "$BATS_FILE_TMPDIR/cluster"); }
     done
     # Without the first step nobody is added, and the step is named.
     run ! lab_run node1 cv --cluster 127.0.0.1:8995 raft add node2:8996
-    [[ $output == *"cv cluster init --listen 0.0.0.0"* ]]
+    [[ $output == *"cv cluster init --listen ::"* ]]
     lab_type node1 "$(indented "Grow from one to three")"
     lab_until 30 lab_run node1 cv fs ls :/
     type_section "Grow from one to three"

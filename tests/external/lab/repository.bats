@@ -5,7 +5,7 @@ bats_require_minimum_version 1.5.0
 load lab
 
 : "${LAB_RELEASE:=bookworm}"
-URL=http://10.87.0.1:8000
+URL=http://lab:8000
 
 setup_file() { LAB_ALSO=curl lab_begin host="$LAB_RELEASE"; }
 teardown_file() { lab_down; }
@@ -33,7 +33,7 @@ typed() {
     sign "$LAB/other" 3>&-
     mv "$LAB"/site/curvine.asc{,.right}
     cp "$LAB/other/curvine.asc" "$LAB/site"
-    lab_in setsid /usr/bin/python3 -m http.server --bind 10.87.0.1 --directory "$LAB/site" "${URL##*:}" \
+    lab_in setsid /usr/bin/python3 -m http.server --bind "$(lab_ip lab)" --directory "$LAB/site" "${URL##*:}" \
         < /dev/null > "$LAB/site.log" 2>&1 3>&- &
     lab_run host apt-get install curl
     lab_until 20 lab_run host curl -fsS "$URL/SHA256SUMS"

@@ -143,7 +143,7 @@ daemons() {
         ! cv --config curvine.yaml cluster init --listen 0.0.0.0'
     has "new: , "
     has "the master at 127.0.0.1:8995 can be reached only from its own host"
-    has "try: on that host: cv cluster init --listen 0.0.0.0, then systemctl restart cv-master cv-worker"
+    has "try: on that host: cv cluster init --listen ::, then systemctl restart cv-master cv-worker"
     has "192.0.2.1: Cannot assign requested address"
     has "next: systemctl restart cv-journal cv-master cv-worker"
     has "opened: 8995 8997, "$'\n'

@@ -75,6 +75,19 @@ TEST(characters_that_look_like_others_are_named)
     ck_assert_ptr_null(utf8_lookalike("caf\u00e9 \"x\"", &name));
 }
 
+TEST(an_ipv6_address_has_brackets_only_before_a_port)
+{
+    char out[ADDRESS_TEXT_MAX];
+    ck_assert_str_eq(address_join("fd00::5", 1, out), "[fd00::5]:1");
+    ck_assert_str_eq(address_join("[fd00::5]", 1, out), "[fd00::5]:1");
+    ck_assert_str_eq(address_join("node1", 1, out), "node1:1");
+    ck_assert(address_is_complete("[fd00::5]:1") && address_is_complete("node1:1"));
+    ck_assert(!address_is_complete("fd00::5:1") && !address_is_complete("[fd00::5]") && !address_is_complete(":1"));
+    ck_assert(address_has_host(TEXT("[fd00::5]:1"), TEXT("fd00::5")));
+    ck_assert(address_has_host(TEXT("[fd00::5]:1"), TEXT("[fd00::5]")));
+    ck_assert(!address_has_host(TEXT("[fd00::5]:1"), TEXT("fd00:")) && !address_has_host(TEXT("node1:1"), TEXT("ode")));
+}
+
 TEST(hosts_are_distinguished_from_other_text)
 {
     static const char *const good[] = {"",    "*", "0.0.0.0", "::1", "::", "node1", "fe80::1%eth0", "a-b.example.org",

@@ -153,10 +153,10 @@ TEST(hosts_addresses_and_paths_are_held_against_their_form)
     ck_assert_int_eq(
         load(c, "fake:\n  inside: '[::1]'\n  outside: node1\n  peers: ['unix:/x', '[::1]:5']\n  dir: rel/x y\n"), 0);
     ck_assert_str_eq(config_options(c, fake)->inside, "::1");
-    ck_assert_str_eq(
-        refused("fake:\n  peers: [a:1, b:x]\n"),
-        "f.yaml:2: fake.peers: 'b:x' is not allowed: a list, each an address such as node1:8995, from 1 to 4 "
-        "items (default [a:1])\n");
+    ck_assert_str_eq(refused("fake:\n  peers: [a:1, b:x]\n"),
+                     "f.yaml:2: fake.peers: 'b:x' is not allowed: a list, each an address such as node1:8995 or "
+                     "[fd00::5]:8995, from 1 to 4 "
+                     "items (default [a:1])\n");
     static const char *const bad[] = {
         "inside: 127.0.0.1:80",
         "inside: 300.1.1.1",

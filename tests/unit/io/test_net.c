@@ -2,6 +2,7 @@
 #include "tests/unit/unit.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/uio.h>
@@ -23,8 +24,8 @@ TEST(net_reads_addresses_as_people_write_them)
     ck_assert_str_eq(round_trip("10.0.0.1:8995", 0), "10.0.0.1:8995");
     ck_assert_str_eq(round_trip("10.0.0.1", 8995), "10.0.0.1:8995");
     ck_assert_str_eq(round_trip("localhost:0", 0), "127.0.0.1:0");
-    ck_assert_str_eq(round_trip(":8995", 0), "0.0.0.0:8995");
-    ck_assert_str_eq(round_trip("*:1", 0), "0.0.0.0:1");
+    ck_assert_str_eq(round_trip(":8995", 0), "[::]:8995");
+    ck_assert_str_eq(round_trip("*:1", 0), "[::]:1");
     ck_assert_str_eq(round_trip("[::1]:8995", 0), "[::1]:8995");
     ck_assert_str_eq(round_trip("[fe80::2]", 7), "[fe80::2]:7");
     ck_assert_str_eq(round_trip("unix:/run/a b", 0), "unix:/run/a b");
@@ -56,6 +57,26 @@ TEST(net_listen_reports_when_somebody_listens_there)
     ck_assert_int_eq(net_local(one, &a), 0);
     ck_assert_int_eq(net_listen(&a, 0, &two), -EADDRINUSE);
     close(one);
+}
+
+TEST(net_listen_on_all_addresses_takes_ipv4_and_shows_its_peers_as_such)
+{
+    struct net_address a;
+    char text[NET_TEXT_MAX];
+    int listener;
+    ck_ok(net_parse("[::]:0", 0, &a));
+    ck_ok(net_listen(&a, 0, &listener));
+    ck_ok(net_local(listener, &a));
+    ck_ok(net_parse("127.0.0.1", net_port(&a), &a));
+    const int client = socket(AF_INET, SOCK_STREAM, 0);
+    ck_ok(connect(client, &a.any, a.n));
+    ck_assert_int_eq(poll(&(struct pollfd){listener, POLLIN}, 1, -1), 1);
+    const int accepted = accept(listener, NULL, NULL);
+    ck_ok(net_peer(accepted, &a));
+    ck_assert_int_eq(strncmp(net_text(&a, text), "127.0.0.1:", 10), 0);
+    close(accepted);
+    close(client);
+    close(listener);
 }
 
 TEST(net_listen_replaces_a_dead_unix_socket_but_not_a_live_one_or_a_file)

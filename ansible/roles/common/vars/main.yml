@@ -46,7 +46,7 @@ _curvine_settings:
   worker:
     dirs: "{{ curvine_worker_dirs }}"
     port: "{{ curvine_worker_port }}"
-    advertise: "{{ curvine_address }}:{{ curvine_worker_port }}"
+    advertise: "{{ curvine_address | curvine.cluster.with_port(curvine_worker_port) }}"
     http_listen: "{{ curvine_metrics_listen }}"
   fuse:
     http_listen: "{{ curvine_metrics_listen }}"

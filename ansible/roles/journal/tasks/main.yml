@@ -3,7 +3,7 @@
 - name: Plan to found or to join
   curvine.cluster.voter:
     state: planned
-    address: "{{ curvine_address }}:{{ curvine_journal_port }}"
+    address: "{{ curvine_address | curvine.cluster.with_port(curvine_journal_port) }}"
     founders: "{{ (_curvine_voters if curvine_cluster.founds else []) | curvine.cluster.addresses(hostvars, curvine_journal_port) }}"
     journal_only: "{{ _curvine_voters | difference(groups.masters) | curvine.cluster.addresses(hostvars, curvine_journal_port) }}"
     replaces: "{{ hostvars[curvine_dead].curvine_address | default(curvine_dead) if curvine_dead is defined else omit }}"

@@ -18,7 +18,7 @@
 
 - name: Remove the worker that this host had before it was reinstalled
   curvine.cluster.worker_removed:
-    address: "{{ curvine_address }}:{{ curvine_worker_port }}"
+    address: "{{ curvine_address | curvine.cluster.with_port(curvine_worker_port) }}"
     replaced: true
     reinstalled: true
     own: "{{ 'worker' not in curvine_host.clusters }}"

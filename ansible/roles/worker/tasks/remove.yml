@@ -6,7 +6,7 @@
 
 - name: Move its written data to the other workers
   curvine.cluster.worker_removed:
-    address: "{{ curvine_address }}:{{ curvine_worker_port }}"
+    address: "{{ curvine_address | curvine.cluster.with_port(curvine_worker_port) }}"
     own: "{{ has_cv }}"
     lose_data: "{{ curvine_lose_data }}"
     wait: "{{ curvine_timeout }}"

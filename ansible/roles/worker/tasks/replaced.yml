@@ -2,7 +2,7 @@
 # The worker of the host that curvine_dead names would stay down for ever, and no health gate would open.
 - name: Remove the worker of the dead host  # noqa: run-once[task]
   curvine.cluster.worker_removed:
-    address: "{{ hostvars[curvine_dead].curvine_address | default(curvine_dead) }}:{{ curvine_worker_port }}"
+    address: "{{ hostvars[curvine_dead].curvine_address | default(curvine_dead) | curvine.cluster.with_port(curvine_worker_port) }}"
     replaced: true
     own: "{{ curvine_dead in ansible_play_hosts }}"
     lose_data: "{{ curvine_lose_data }}"
