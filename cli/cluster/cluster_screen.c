@@ -136,7 +136,7 @@ static void print_services(struct screen *s, const struct msg_cluster_status_res
     json_decref(open_ports_find(l->cli, &l->view, &l->view.voters, text));
     if (a->access > ACCESS_OPEN)
         line(s, "access:", PLAIN, "closed, %s; others reach: %s",
-             a->access == ACCESS_CLOSED ? "not encrypted" : "with TLS", text);
+             a->access == ACCESS_CLOSED ? "TLS except for file content" : "with TLS", text);
     else
         line(s, "access:", PLAIN, "no key is needed (%s); open to everybody: %s", cli_typed(l->cli, "cv auth close"),
              text);

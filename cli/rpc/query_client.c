@@ -97,6 +97,7 @@ static int find_line(struct query_client *a, const char *address, struct query_c
                                                .default_port = MASTER_PORT,
                                                .self = {.role = RPC_CLIENT, .program = "cv " CV_VERSION},
                                                .rdma = a->rdma,
+                                               .without_secrets = true, /* those go through the library */
                                                .pooled = true,
                                                .state = on_state,
                                                .user = l};

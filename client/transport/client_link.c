@@ -86,6 +86,7 @@ static struct rpc_client *connect_to(struct loop *loop, struct client_worker *w,
         .queued_bytes = (uint32_t)(bound(rpc_queued_bytes) + min(memory_bytes / 4, bound(client_write_bytes))),
         .limits.receive_fds = local && !only_reads,
         .rdma = &w->cv->content->tasks.rdma,
+        .without_secrets = true,
         .pooled = true,
         .is_needed = local && !only_reads ? shares_resources : NULL,
         .state = only_reads ? NULL

@@ -77,7 +77,7 @@ static void say_hello(struct journal_dial *d)
     journal_hello_fill(d->self, d->channel, d->to, &hello);
     hello.from_index = d->from_index;
     hello.to_index = d->to_index;
-    r = rpc_handshake_connect(d->loop, d->conn, auth_process_ring(), d->address, &h, &hello);
+    r = rpc_handshake_connect(d->loop, d->conn, auth_process_ring(), d->address, true, &h, &hello);
     if (r < 0)
         rpc_conn_close(d->conn, r);
 }
@@ -126,7 +126,7 @@ static void on_late(struct loop_timer *timer)
 static int resolve(void *arg)
 {
     struct journal_dial *d = arg;
-    return net_resolve(d->address, 0, d->where, DIAL_ADDRESSES_MAX);
+    return net_resolve(d->address, 0, d->where, NET_CANDIDATES_MAX);
 }
 
 static void on_resolved(struct io_op *op, int result)

@@ -16,7 +16,7 @@
 #include "raft/raft.h"
 #include "rpc/rpc_conn.h"
 
-enum { DIAL_ADDRESSES_MAX = 4, DIAL_REASON_SIZE = 200, DIAL_DIGEST_SIZE = 512 };
+enum { DIAL_REASON_SIZE = 200, DIAL_DIGEST_SIZE = 512 };
 
 enum dial_state { DIAL_IDLE, DIAL_RESOLVE, DIAL_CONNECT, DIAL_HELLO };
 
@@ -48,7 +48,7 @@ struct journal_dial {
     bool stopping;
     int fd, result;
     unsigned count, at;
-    struct net_address where[DIAL_ADDRESSES_MAX];
+    struct net_address where[NET_CANDIDATES_MAX];
     struct io_op op;
     struct loop_timer timer;
 };

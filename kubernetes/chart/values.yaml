@@ -18,7 +18,7 @@ hostDir: /var/lib/curvine-kubernetes
 key:
   # A Secret with the item cluster.key. Default: the chart makes one.
   existingSecret: ""
-  # closed, or tls. An upgrade can turn TLS on; only "cv auth close --no-tls" turns it off.
+  # closed, or tls, which also encrypts file content. An upgrade can turn TLS on; only "cv auth close --no-tls" turns it off.
   access: closed
 
 # Your own certificate for the daemons. TLS also works without one.

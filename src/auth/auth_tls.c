@@ -69,6 +69,8 @@ static SSL_CTX *context_new(void)
     if (c && SSL_CTX_set_min_proto_version(c, TLS1_3_VERSION) == 1 && SSL_CTX_set_ciphersuites(c, CIPHERS) == 1 &&
         SSL_CTX_set_num_tickets(c, 0) == 1) {
         SSL_CTX_set_default_passwd_cb(c, no_password);
+        SSL_CTX_set_mode(c, SSL_MODE_RELEASE_BUFFERS); /* a master has thousands of idle connections */
+        SSL_CTX_set_session_cache_mode(c, SSL_SESS_CACHE_OFF);
         return c;
     }
     SSL_CTX_free(c);

@@ -47,8 +47,6 @@ struct place {
 
 #define NO_PLACE UINT32_MAX
 
-#define CANDIDATES_MAX 8 /* addresses of one host name */
-
 struct rpc_client {
     struct loop *loop;
     struct rpc_client_options options;
@@ -72,6 +70,7 @@ struct rpc_client {
     uint32_t place_count, free_place, late_count;
     uint64_t last_contact_ns; /* when a frame last arrived */
     bool has_descriptor;      /* the connection counts as DESCRIPTORS_WORKERS */
+    bool is_patient;          /* this handshake has got RPC_TLS_PATIENCE_MS */
     bool closing;
     void (*closed)(void *arg);
     void *closed_arg;
@@ -666,24 +665,32 @@ static void on_closed(struct rpc_conn *conn, int reason, void *user)
 
 static const struct rpc_conn_ops conn_ops = {.frame = on_frame, .closed = on_closed, .place = on_place};
 
+static uint64_t connect_timeout_ns(const struct rpc_client *c)
+{
+    return (c->options.connect_timeout_ms ?: 3000) * NS_PER_MS;
+}
+
 /* Begins the next stage of an attempt to connect, such as the name lookup or HELLO. All stages share one timeout. If
  * that has already expired, starts a new one. */
 static void begin_step(struct rpc_client *c, enum client_state step)
 {
     c->state = step;
     if (!loop_timer_running(&c->timer))
-        loop_timer_start(c->loop, &c->timer, clock_ns() + (c->options.connect_timeout_ms ?: 3000) * NS_PER_MS);
+        loop_timer_start(c->loop, &c->timer, clock_ns() + connect_timeout_ns(c));
 }
 
 static void connect_resolved(struct rpc_client *c, int result);
 
-/* Goes on with the name's next address, which gets a timeout of its own. Returns false if there is none. */
+/* Goes on with the name's next address, which gets a timeout of its own. That is short unless the address is the last, so
+ * that a caller with a short deadline gets past a silent address. Returns false if there is none. */
 static bool try_next_address(struct rpc_client *c)
 {
     if (c->closing || c->candidates_tried == c->candidate_count)
         return false;
     c->resolved = c->candidates[c->candidates_tried++];
-    if (c->candidates_tried > 1)
+    if (c->candidates_tried < c->candidate_count)
+        loop_timer_start(c->loop, &c->timer, clock_ns() + connect_timeout_ns(c) / 4);
+    else if (c->candidates_tried > 1)
         loop_timer_stop(c->loop, &c->timer);
     connect_resolved(c, 0);
     return true;
@@ -712,10 +719,14 @@ static void on_connected(struct io_op *op, int result)
     struct msg_hello hello;
     rpc_hello_fill(&c->options.self, &hello);
     hello.session = c->options.session;
+    if (c->candidates_tried < c->candidate_count) /* this address answers, so HELLO gets the whole timeout */
+        loop_timer_stop(c->loop, &c->timer);
     begin_step(c, CLIENT_GREETING);
+    c->is_patient = false;
     struct frame_header header = {.type = MSG_hello, .incarnation = c->options.self.incarnation};
     c->reason[0] = '\0';
-    result = rpc_handshake_connect(c->loop, c->conn, rpc_self_ring(&c->options.self), c->address, &header, &hello);
+    result = rpc_handshake_connect(c->loop, c->conn, rpc_self_ring(&c->options.self), c->address,
+                                   !c->options.without_secrets, &header, &hello);
     if (result < 0)
         rpc_conn_close(c->conn, result);
 }
@@ -725,9 +736,9 @@ static void on_connected(struct io_op *op, int result)
 static int resolve_work(void *arg)
 {
     struct rpc_client *c = arg;
-    if (!c->candidates && !(c->candidates = calloc(CANDIDATES_MAX, sizeof(*c->candidates))))
+    if (!c->candidates && !(c->candidates = calloc(NET_CANDIDATES_MAX, sizeof(*c->candidates))))
         return -ENOMEM;
-    const int count = net_resolve(c->address, c->options.default_port, c->candidates, CANDIDATES_MAX);
+    const int count = net_resolve(c->address, c->options.default_port, c->candidates, NET_CANDIDATES_MAX);
     for (int i = 1; i < count; i++)
         if (c->candidates[i].n == c->resolved.n &&
             memcmp(&c->candidates[i].any, &c->resolved.any, c->resolved.n) == 0) {
@@ -787,6 +798,9 @@ static void on_timer(struct loop_timer *timer)
         attempt_or_wait(c);
     } else if (c->state == CLIENT_READY) {
         close_if_idle(c);
+    } else if (c->conn && rpc_conn_has_tls(c->conn) && !c->is_patient) {
+        c->is_patient = true;
+        loop_timer_start(c->loop, &c->timer, clock_ns() + RPC_TLS_PATIENCE_MS * NS_PER_MS);
     } else if (c->conn) {
         snprintf(c->reason, sizeof(c->reason), "no HELLO in time");
         rpc_conn_close(c->conn, -CV_DEADLINE);

@@ -83,6 +83,7 @@ struct rpc_client_options {
     uint32_t queued_bytes; /* unsent bytes above which calls are refused; 0: 32 MiB */
     struct rpc_conn_limits limits;
     struct rdma_budget *rdma; /* large data goes by RDMA if the server offers that. NULL: never */
+    bool without_secrets; /* the client does not ask for TLS, so that a worker can send file content at full speed */
     /* Set this for a client of one of many servers, to bound the open descriptors. The connection then counts towards
      * the budget DESCRIPTORS_WORKERS, and waits while that is used up. It is closed when it has been idle for a minute,
      * or sooner if less than a quarter of the budget is left. state() is not called for that, and the next call

@@ -133,7 +133,7 @@ void rpc_conn_pass(struct rpc_conn *c, const struct rpc_frame *f)
 
 int rpc_conn_start_tls(struct rpc_conn *c, struct ssl_st *session)
 {
-    assert(c->parsing && c->guarded && !c->tls && !c->is_unix);
+    assert((c->parsing || c->held) && !c->receiving && c->guarded && !c->tls && !c->is_unix);
     c->tls = rpc_tls_new(session);
     c->clear_queue = !list_empty(&c->queue);
     return !c->tls ? -ENOMEM : c->in_taken < c->in_filled ? -CV_BAD_MESSAGE : 0;

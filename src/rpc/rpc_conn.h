@@ -110,7 +110,7 @@ struct rpc_guard *rpc_conn_guard(const struct rpc_conn *c);
 void rpc_conn_pass(struct rpc_conn *c, const struct rpc_frame *f);
 
 struct ssl_st;
-/* Starts TLS. Call it from the guard's frame(). What is queued already is sent in clear, and everything after it is
+/* Starts TLS. Call it from the guard's frame(), or after that has paused the connection. What is queued already is sent in clear, and everything after it is
  * encrypted. Nothing may be sent until secured(). Takes ownership of the session. Errors: -CV_BAD_MESSAGE the other end
  * has sent further bytes in clear; -ENOMEM. */
 int rpc_conn_start_tls(struct rpc_conn *c, struct ssl_st *session);

@@ -9,6 +9,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "io/fork.h"
 #include "rpc/rpc_hello.h"
 #include "rpc/rpc_tls.h"
 
@@ -16,11 +17,13 @@
 #define WATCH_MS   1000
 #define FRESH_MS   100 /* a handshake uses key files that were read at most so long ago */
 #define HOST_SIZE  256
+#define BATCH      8 /* TLS handshakes that begin together; BATCH_MS or a longer loop iteration follows */
+#define BATCH_MS   2
 
 #define BY_CLIENT "handshake, client"
 #define BY_SERVER "handshake, server"
 
-enum step { AWAIT_GREETING, AWAIT_CHALLENGE, AWAIT_TLS, AWAIT_PROOF, AWAIT_VERDICT, AWAIT_RESPONSE, DONE };
+enum step { AWAIT_GREETING, AWAIT_BATCH, AWAIT_CHALLENGE, AWAIT_TLS, AWAIT_PROOF, AWAIT_VERDICT, AWAIT_RESPONSE, DONE };
 
 struct handshake {
     struct rpc_guard guard;
@@ -28,6 +31,7 @@ struct handshake {
     struct rpc_conn *conn;
     struct rpc_accept o; /* the accepting end's options; the connecting end sets only o.ring */
     bool accepts, by_tcp;
+    bool has_secrets; /* the accepting end only: it is no worker, or its peer has asked for TLS */
     enum step step;
     struct frame_header greeting; /* the greeting's header; its body is the first part of the transcript */
     struct buf transcript;        /* the bytes that the proofs cover */
@@ -35,6 +39,7 @@ struct handshake {
     struct auth_principal principal;
     uint64_t generation; /* the generation of the key ring when the handshake began */
     struct loop_timer watch;
+    struct list in_queue; /* links the handshake into o.queue during AWAIT_BATCH */
     char host[HOST_SIZE], redirect[NET_TEXT_MAX];
 };
 
@@ -83,7 +88,9 @@ static int decode(const struct rpc_frame *f, uint16_t type, void *ret)
 
 static int start_tls(struct handshake *h)
 {
+    fork_lock(); /* a forked child must not inherit a lock that OpenSSL holds */
     struct ssl_st *session = auth_ring_tls(h->o.ring, h->accepts ? NULL : h->host);
+    fork_unlock();
     h->step = AWAIT_TLS;
     h->principal.encrypted = true;
     return session ? rpc_conn_start_tls(h->conn, session) : -CV_TLS_FAILED;
@@ -102,6 +109,12 @@ static bool needs_proof(const struct handshake *h)
 static bool needs_tls(const struct handshake *h)
 {
     return h->by_tcp && (h->accepts ? auth_ring_mode(h->o.ring) == ACCESS_TLS : auth_ring_needs_tls(h->o.ring));
+}
+
+/* Returns whether the accepting end wants TLS with a peer that it challenges. */
+static bool chooses_tls(const struct handshake *h)
+{
+    return needs_tls(h) || (h->by_tcp && h->has_secrets);
 }
 
 static void take_key(struct handshake *h)
@@ -125,7 +138,7 @@ static bool is_still_allowed(struct handshake *h)
         return false;
     if (!h->accepts)
         return true;
-    return needs_tls(h) == h->principal.encrypted &&
+    return (h->principal.encrypted ? chooses_tls(h) : !needs_tls(h)) &&
            (again.proof != AUTH_BY_CLIENT_KEY || h->o.admit(&again, h->o.user) == 0);
 }
 
@@ -228,18 +241,62 @@ static int admit_without_key(struct handshake *h)
     return 0;
 }
 
-static int challenge(struct handshake *h, struct text issuers)
+static int challenge(struct handshake *h)
 {
-    char nonce[NONCE_SIZE];
+    char nonce[NONCE_SIZE], issuers[AUTH_FILE_KEYS * AUTH_ISSUER_SIZE];
     auth_random(nonce, sizeof(nonce));
     const struct msg_auth_challenge m = {.nonce = {nonce, sizeof(nonce)},
-                                         .issuers = issuers,
-                                         .tls = needs_tls(h),
+                                         .issuers = auth_ring_issuers(h->o.ring, issuers),
+                                         .tls = chooses_tls(h),
                                          .socket =
                                              text_of(needs_proof(h) && h->principal.loopback ? h->o.socket : NULL)};
     int r = send_and_note(h, &(struct frame_header){.type = MSG_auth_challenge, .flags = FRAME_ONE_WAY}, &m);
     h->step = AWAIT_PROOF;
     return r == 0 && m.tls ? start_tls(h) : r;
+}
+
+static void count_begun(struct rpc_handshake_queue *q)
+{
+    if (!q->begun++)
+        loop_timer_start(q->loop, &q->timer, clock_ns() + BATCH_MS * NS_PER_MS);
+}
+
+static void on_next_batch(struct loop_timer *timer)
+{
+    struct rpc_handshake_queue *q = container_of(timer, struct rpc_handshake_queue, timer);
+    q->begun = 0;
+    for (struct list *e; q->begun < BATCH && (e = list_pop_front(&q->waiting));) {
+        struct handshake *h = list_entry(e, struct handshake, in_queue);
+        if (!rpc_conn_is_open(h->conn))
+            continue;
+        count_begun(q);
+        const int r = challenge(h);
+        if (r < 0)
+            rpc_conn_close(h->conn, r);
+        else
+            rpc_conn_resume(h->conn);
+    }
+}
+
+void rpc_handshake_queue_init(struct rpc_handshake_queue *q, struct loop *loop)
+{
+    *q = (struct rpc_handshake_queue){.loop = loop};
+    list_init(&q->waiting);
+    loop_timer_init(&q->timer, on_next_batch);
+}
+
+static int challenge_or_queue(struct handshake *h)
+{
+    struct rpc_handshake_queue *q = chooses_tls(h) ? h->o.queue : NULL;
+    if (q && q->begun == BATCH) {
+        h->step = AWAIT_BATCH;
+        list_push_front(&q->waiting, &h->in_queue);
+        rpc_conn_pause(h->conn);
+        return 0;
+    }
+    if (q)
+        count_begun(q);
+    return challenge(h);
 }
 
 static int on_greeting(struct handshake *h, const struct rpc_frame *f)
@@ -253,13 +310,14 @@ static int on_greeting(struct handshake *h, const struct rpc_frame *f)
     h->greeting = f->header;
     h->greeting.data_len = 0;
     h->principal.knows_keys = g.offer.nonce.n == NONCE_SIZE;
+    h->has_secrets = !h->o.serves_content || g.offer.wants_tls;
     h->generation = auth_ring_refresh(h->o.ring, FRESH_MS);
     int r = add_to_transcript(h, f->body, f->header.body_len);
     if (r < 0)
         return r;
     const struct text issuers = auth_ring_issuers(h->o.ring, buffer);
     if (h->principal.knows_keys && (needs_proof(h) || (g.offer.has_key && issuers.n)))
-        return challenge(h, issuers);
+        return challenge_or_queue(h);
     if (admit_without_key(h) == 0)
         finish(h, f);
     else
@@ -419,6 +477,7 @@ static void on_end(struct rpc_guard *guard, int reason)
     if (h->accepts && h->step == AWAIT_TLS && reason != -CV_CLOSED && reason != -CV_STOPPING && reason != -ECONNRESET)
         audit(h, reason == -CV_BAD_MESSAGE ? -CV_TLS_NEEDED : -CV_TLS_FAILED, TEXT(""));
     loop_timer_stop(h->loop, &h->watch);
+    list_remove(&h->in_queue);
     auth_key_wipe(&h->key);
     buf_fini(&h->transcript);
     free(h);
@@ -436,9 +495,9 @@ static struct handshake *handshake_new(struct loop *loop, struct rpc_conn *c, co
                             .o = *o,
                             .by_tcp = rpc_conn_credentials(c, &who) < 0};
     const char *peer = rpc_conn_peer(c);
-    h->principal.loopback =
-        strncmp(peer, "127.", 4) == 0 || strncmp(peer, "[::1]", 5) == 0 || strncmp(peer, "[::ffff:127.", 12) == 0;
+    h->principal.loopback = strncmp(peer, "127.", 4) == 0 || strncmp(peer, "[::1]", 5) == 0;
     loop_timer_init(&h->watch, on_watch);
+    list_init(&h->in_queue);
     rpc_conn_set_guard(c, &h->guard);
     return h;
 }
@@ -460,7 +519,7 @@ static void host_of(const char *address, char out[HOST_SIZE])
 }
 
 int rpc_handshake_connect(struct loop *loop, struct rpc_conn *c, struct auth_ring *ring, const char *address,
-                          const struct frame_header *header, const void *greeting)
+                          bool wants_tls, const struct frame_header *header, const void *greeting)
 {
     struct buf offer cleanup(buf_fini) = {0};
     char nonce[NONCE_SIZE];
@@ -472,7 +531,8 @@ int rpc_handshake_connect(struct loop *loop, struct rpc_conn *c, struct auth_rin
     h->generation = auth_ring_refresh(ring, FRESH_MS);
     host_of(address, h->host);
     auth_random(nonce, sizeof(nonce));
-    int r = rec_auth_offer_encode(&(struct rec_auth_offer){{nonce, sizeof(nonce)}, auth_ring_has_key(ring)}, &offer);
+    int r = rec_auth_offer_encode(&(struct rec_auth_offer){{nonce, sizeof(nonce)}, auth_ring_has_key(ring), wants_tls},
+                                  &offer);
     if (r < 0)
         return r;
     if (header->type == MSG_hello) {

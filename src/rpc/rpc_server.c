@@ -181,6 +181,10 @@ static const struct rpc_conn_ops conn_ops = {.frame = on_frame, .closed = on_clo
 static void on_hello_late(struct loop_timer *timer)
 {
     struct rpc_peer *p = container_of(timer, struct rpc_peer, hello_timer);
+    if (rpc_conn_has_tls(p->conn) && !p->is_patient) {
+        p->is_patient = true;
+        return loop_timer_start(p->server->loop, timer, clock_ns() + RPC_TLS_PATIENCE_MS * NS_PER_MS);
+    }
     log_warn(0, "%s: no HELLO in time", rpc_conn_peer(p->conn));
     RPC_COUNT(p->server->options.limits.metrics, connections_refused, 1);
     rpc_conn_close(p->conn, -CV_DEADLINE);
@@ -225,8 +229,13 @@ void rpc_server_adopt(struct rpc_server *s, int fd)
     list_push_back(&s->peers, &p->link);
     list_push_back(&s->strangers, &p->stranger);
     rpc_server_count(&s->connections, 1);
-    const struct rpc_accept accept = {rpc_self_ring(&s->options.self), MSG_hello, s->socket, s->options.admit,
-                                      s->options.user};
+    const struct rpc_accept accept = {.ring = rpc_self_ring(&s->options.self),
+                                      .greeting = MSG_hello,
+                                      .socket = s->socket,
+                                      .admit = s->options.admit,
+                                      .user = s->options.user,
+                                      .serves_content = s->options.self.role == RPC_WORKER,
+                                      .queue = &s->handshakes};
     if ((r = rpc_handshake_accept(s->loop, p->conn, &accept)) < 0)
         rpc_conn_close(p->conn, r);
 }
@@ -333,10 +342,8 @@ int rpc_server_listen(struct rpc_server *s, const char *address, uint16_t defaul
     if (net_is_unix(&a))
         note_socket(s, a.local.sun_path);
     struct net_address bound;
-    if (!net_is_unix(&a) && s->port == 0 && net_local(l->fd, &bound) == 0) {
-        char text[NET_TEXT_MAX];
-        s->port = (uint16_t)atoi(strrchr(net_text(&bound, text), ':') + 1);
-    }
+    if (!net_is_unix(&a) && s->port == 0 && net_local(l->fd, &bound) == 0)
+        s->port = net_port(&bound);
     accept_next(l);
     return 0;
 }
@@ -377,6 +384,7 @@ int rpc_server_new(struct loop *loop, const struct rpc_server_options *options, 
     list_init(&s->peers);
     list_init(&s->strangers);
     list_init(&s->spare);
+    rpc_handshake_queue_init(&s->handshakes, loop);
     loop_timer_init(&s->grace, on_grace_over);
     *ret = s;
     return 0;

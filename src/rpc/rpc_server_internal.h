@@ -12,6 +12,7 @@
 
 #include "base/descriptors.h"
 #include "rpc/rdma_peer.h"
+#include "rpc/rpc_handshake.h"
 #include "rpc/rpc_server.h"
 #include "rpc/rpc_share.h"
 
@@ -38,6 +39,7 @@ struct rpc_server {
     unsigned server_count; /* the servers that share the listeners, this one included */
     struct list peers;
     struct list strangers; /* peers that have not been admitted, oldest first */
+    struct rpc_handshake_queue handshakes;
     struct rpc_shares shares;
     uint32_t client_connections;
     _Atomic uint32_t connections, in_flight;
@@ -68,6 +70,7 @@ struct rpc_peer {
     uint32_t in_flight;
     uint32_t parked; /* requests in flight that rpc_request_park() has exempted from the limit */
     bool greeted;
+    bool is_patient; /* the handshake has got RPC_TLS_PATIENCE_MS */
     struct loop_timer hello_timer;
     uint8_t role;
     struct net_credentials credentials;

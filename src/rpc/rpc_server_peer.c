@@ -29,6 +29,7 @@ void rpc_server_end_when_quiet(struct rpc_server *s)
         if (s->listeners[i].accepting)
             return;
     loop_timer_stop(s->loop, &s->grace);
+    loop_timer_stop(s->loop, &s->handshakes.timer);
     s->end.run = end_now;
     loop_post(s->loop, &s->end);
 }

@@ -11,6 +11,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "base/text.h"
+#include "io/fork.h"
 
 #define INBOX_BYTES (128u << 10)
 #define KEY_RECORDS (1u << 22) /* the most TLS records under one key; RFC 8446 5.5 allows five times as many */
@@ -112,8 +113,14 @@ const char *rpc_tls_why(const struct rpc_tls *t)
 
 int rpc_tls_shake(struct rpc_tls *t)
 {
+    /* A client may live in a program that forks, whose child must not inherit a lock that OpenSSL holds. */
+    const bool may_fork = !SSL_is_server(t->session);
+    if (may_fork)
+        fork_lock();
     ERR_clear_error();
     int r = SSL_do_handshake(t->session);
+    if (may_fork)
+        fork_unlock();
     return r == 1 ? 1 : error_of(t, r);
 }
 

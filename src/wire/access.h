@@ -11,8 +11,8 @@
 enum access_mode {
     ACCESS_UNSET = 0, /* not decided: each daemon follows its cluster key file */
     ACCESS_OPEN = 1,
-    ACCESS_CLOSED = 2, /* only clients with a key are admitted */
-    ACCESS_TLS = 3,    /* only clients with a key are admitted, and only with TLS */
+    ACCESS_CLOSED = 2, /* only clients with a key are admitted; connections to masters and journals have TLS */
+    ACCESS_TLS = 3,    /* the same, and connections to workers have TLS too */
 };
 #define ACCESS_KEY "mode"
 

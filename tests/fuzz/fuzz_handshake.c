@@ -104,14 +104,15 @@ static void feed(bool accepts, const struct buf *stream)
     struct net_address a;
     struct rpc_conn *c;
     int theirs = socket(AF_INET, SOCK_STREAM, 0);
-    bool good = net_local(listener, &a) == 0 && connect(theirs, &a.any, a.n) == 0 &&
-                write(theirs, stream->p, stream->n) == (ssize_t)stream->n && shutdown(theirs, SHUT_WR) == 0 &&
-                loop_new(&(struct loop_options){.backend = LOOP_EPOLL}, &loop) == 0 &&
-                rpc_conn_new(loop, accept4(listener, NULL, NULL, SOCK_NONBLOCK), &ops, &accepts, NULL, &c) == 0 &&
-                (accepts ? rpc_handshake_accept(loop, c, &(struct rpc_accept){ring, greeting})
-                         : rpc_handshake_connect(loop, c, ring, "127.0.0.1", &(struct frame_header){.type = MSG_hello},
-                                                 &(struct msg_hello){0})) == 0 &&
-                loop_run(loop) == 0;
+    bool good =
+        net_local(listener, &a) == 0 && connect(theirs, &a.any, a.n) == 0 &&
+        write(theirs, stream->p, stream->n) == (ssize_t)stream->n && shutdown(theirs, SHUT_WR) == 0 &&
+        loop_new(&(struct loop_options){.backend = LOOP_EPOLL}, &loop) == 0 &&
+        rpc_conn_new(loop, accept4(listener, NULL, NULL, SOCK_NONBLOCK), &ops, &accepts, NULL, &c) == 0 &&
+        (accepts ? rpc_handshake_accept(loop, c, &(struct rpc_accept){ring, greeting})
+                 : rpc_handshake_connect(loop, c, ring, "127.0.0.1", true, &(struct frame_header){.type = MSG_hello},
+                                         &(struct msg_hello){0})) == 0 &&
+        loop_run(loop) == 0;
     assert(good);
     setsockopt(theirs, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
     close(theirs);

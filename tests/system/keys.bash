@@ -5,6 +5,7 @@
 #   as KEY ARG...         cv of a client with the key in the file KEY.key
 #   trespass KEY ARG...   cv-trespass, likewise
 #   audited FILTER        the audit log gets a refusal that makes this jq filter true
+#   capture FILE [PORT...]  until end_capture, record the traffic of the daemons and of these ports
 #   mount_as KEY :/PATH   at KEY.mnt; the process is KEY
 
 found() {
@@ -61,6 +62,19 @@ mount_as() {
     mkdir "$1.mnt"
     start "$1" cv-fuse -c client.yaml -s "cluster.key_file=$1.key" -s fuse.http_port=0 "$2" "$PWD/$1.mnt"
     until_ok 20 grep -q ': ready$' "$1.log"
+}
+
+capture() {
+    needs_root "to capture packets"
+    rm -f capture.log
+    start capture "$CV_ROOT/tests/support/tools/capture" "$@" "${mport[@]}" "${jport[@]}" \
+        "$(cvc node list --json | jq -re '.[] | select(.role == "worker").address | split(":")[-1]')"
+    until_ok 20 grep -q ready capture.log
+}
+
+end_capture() {
+    stop capture
+    [ "$stopped" = 0 ]
 }
 
 inode_of() {

@@ -38,6 +38,7 @@ static int connect_to(struct peer_link *l)
         .connect_timeout_ms = SILENT_MS,
         .pause_max_ms = RECONNECT_MS,
         .rdma = core->rdma ? &core->rdma->budget : NULL,
+        .without_secrets = true,
         .pooled = true,
     };
     memcpy(o.self.cluster, core->cluster.b, UUID_SIZE);

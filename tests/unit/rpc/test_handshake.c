@@ -17,14 +17,18 @@
 #include "rpc/rpc_client.h"
 #include "rpc/rpc_server.h"
 
-#define CONTENT_BYTES (3u << 20 | 12345)
-#define WORDS         "words that only the two ends may read"
+#define CONTENT_BYTES        (3u << 20 | 12345)
+#define TLS_HANDSHAKE_RECORD 22
+#define WORDS                "words that only the two ends may read"
 
 static struct {
     struct loop *loop;
     struct rpc_server *server;
     struct auth_ring *ring;
     struct auth_key cluster;
+    enum rpc_role role;  /* 0: a worker */
+    bool has_secrets;    /* of its clients */
+    uint32_t connect_ms; /* of its clients; 0: a minute */
     uint16_t port;
     uint8_t *content;
     int file;
@@ -85,8 +89,9 @@ static void serve(enum access_mode mode)
     s.file = memfd_create("content", MFD_CLOEXEC);
     ck_assert_int_eq(write(s.file, s.content, CONTENT_BYTES), CONTENT_BYTES);
     ck_ok(loop_new(NULL, &s.loop));
-    const struct rpc_server_options o = {
-        .self = {.role = RPC_WORKER, .program = "server", .ring = s.ring}, .admit = admit, .request = on_request};
+    const struct rpc_server_options o = {.self = {.role = s.role ?: RPC_WORKER, .program = "server", .ring = s.ring},
+                                         .admit = admit,
+                                         .request = on_request};
     ck_ok(rpc_server_new(s.loop, &o, &s.server));
     ck_ok(loop_start(s.loop));
     loop_call(s.loop, listen_here, NULL);
@@ -165,7 +170,8 @@ static void client_open(struct client *c, const struct auth_key *key, uint16_t p
         ck_ok(auth_ring_new(&(struct auth_ring_options){.key = auth_key_format(key, text)}, &c->ring));
     const struct rpc_client_options o = {.address = address,
                                          .self = {.role = RPC_CLIENT, .program = "client", .ring = c->ring},
-                                         .connect_timeout_ms = 60000,
+                                         .connect_timeout_ms = s.connect_ms ?: 60000,
+                                         .without_secrets = !s.has_secrets,
                                          .state = on_state,
                                          .user = c};
     ck_ok(rpc_client_new(s.loop, &o, &c->rpc));
@@ -230,8 +236,9 @@ static struct {
     pthread_t thread;
     int listener;
     uint16_t port;
-    bool strips_tls;
-    struct buf said; /* by the client */
+    bool strips_tls, strips_wish;
+    uint32_t tls_delay_ms; /* before it passes on the first bytes of TLS */
+    struct buf said;       /* by the client */
 } relay;
 
 static int dial(void)
@@ -256,6 +263,21 @@ static void strip_tls(uint8_t *frame)
     frame_encode(&h, frame);
 }
 
+/* The greeting's offer ends with wants_tls. */
+static void strip_wish(uint8_t *frame)
+{
+    struct frame_header h;
+    struct msg_hello m;
+    if (frame_decode(frame, &h) < 0 || h.type != MSG_hello)
+        return;
+    ck_ok(msg_hello_decode(frame + FRAME_HEADER_SIZE, h.body_len, &m));
+    uint8_t *wish = frame + ((const uint8_t *)m.nonce.p - frame) + m.nonce.n - 1;
+    ck_assert_int_eq(*wish, 1);
+    *wish = 0;
+    h.body_crc = crc32c(0, frame + FRAME_HEADER_SIZE, h.body_len);
+    frame_encode(&h, frame);
+}
+
 static void *relay_main(void *arg)
 {
     struct pollfd ends[2] = {{accept(relay.listener, NULL, NULL), POLLIN}, {dial(), POLLIN}};
@@ -265,8 +287,12 @@ static void *relay_main(void *arg)
         n = read(ends[from].fd, bytes, sizeof(bytes));
         if (n > 0 && from == 0)
             (void)buf_append(&relay.said, bytes, (size_t)n);
+        if (n > 0 && from == 0 && bytes[0] == TLS_HANDSHAKE_RECORD)
+            usleep(relay.tls_delay_ms * 1000);
         if (n >= FRAME_HEADER_SIZE && relay.strips_tls)
             strip_tls(bytes);
+        if (n >= FRAME_HEADER_SIZE && relay.strips_wish)
+            strip_wish(bytes);
         n = n > 0 ? send(ends[!from].fd, bytes, (size_t)n, MSG_NOSIGNAL) : 0;
     }
     close(ends[0].fd);
@@ -346,6 +372,147 @@ TEST(tls_hides_what_is_said_and_cannot_be_taken_away)
     ck_assert_int_lt(try_through_relay(), 0);
     until(audited(-CV_TLS_FAILED));
     ck_assert_int_eq(s.requests, 1);
+    end_server();
+}
+
+/* Clients of the last release do not ask. */
+TEST(a_closed_master_encrypts_for_a_client_that_does_not_ask)
+{
+    s.role = RPC_MASTER;
+    serve(ACCESS_CLOSED);
+    ck_ok(try_through_relay());
+    relay.strips_tls = true;
+    ck_assert_int_lt(try_through_relay(), 0);
+    ck_assert_ptr_null(memmem(relay.said.p, relay.said.n, WORDS, strlen(WORDS)));
+    ck_assert_int_eq(s.requests, 1);
+    end_server();
+}
+
+TEST(secrets_stay_encrypted_if_a_worker_answers_in_place_of_the_master)
+{
+    s.has_secrets = true;
+    serve(ACCESS_CLOSED);
+    ck_ok(try_through_relay());
+    relay.strips_wish = true;
+    ck_error(try_through_relay(), -CV_KEY_WRONG);
+    ck_assert_ptr_null(memmem(relay.said.p, relay.said.n, WORDS, strlen(WORDS)));
+    ck_assert_int_eq(s.requests, 1);
+    end_server();
+}
+
+TEST(a_connection_for_secrets_outlasts_the_end_of_tls_for_content)
+{
+    struct client with_secrets, with_content;
+    serve(ACCESS_TLS);
+    client_open(&with_content, &s.cluster, s.port);
+    s.has_secrets = true;
+    client_open(&with_secrets, &s.cluster, s.port);
+    ck_ok(call(&with_secrets, 0, TEXT(""), 0)); /* first, so that its connection is also checked first */
+    ck_ok(call(&with_content, 0, TEXT(""), 0));
+    auth_ring_obey(s.ring, ACCESS_CLOSED);
+    until(with_content.lost);
+    ck_ok(call(&with_secrets, 0, TEXT(""), 0));
+    ck_assert_int_eq(with_secrets.lost, 0);
+    client_close(&with_secrets);
+    client_close(&with_content);
+    end_server();
+}
+
+TEST(a_handshake_whose_tls_has_begun_outlasts_the_timeout_for_connecting)
+{
+    s.has_secrets = true;
+    s.connect_ms = 1000;
+    relay.tls_delay_ms = 1200;
+    serve(ACCESS_CLOSED);
+    ck_ok(try_through_relay());
+    end_server();
+}
+
+static int count_challenges(const int *greeted, int n)
+{
+    int count = 0;
+    for (int i = 0; i < n; i++)
+        count += recv(greeted[i], &(char){0}, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
+    return count;
+}
+
+enum { CROWD = 40 };
+
+/* Runs on the server's loop, so that all greetings are there before it reads the first. */
+static int greet_together(const int *greeted)
+{
+    struct buf offer cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    uint8_t header[FRAME_HEADER_SIZE];
+    struct msg_hello m;
+    rpc_hello_fill(&(struct rpc_self){.role = RPC_CLIENT, .program = "client"}, &m);
+    ck_ok(rec_auth_offer_encode(&(struct rec_auth_offer){TEXT("sixteen bytes..."), 1, 1}, &offer));
+    m.nonce = (struct text){(const char *)offer.p, (uint32_t)offer.n};
+    ck_ok(msg_hello_encode(&m, &body));
+    frame_encode(
+        &(struct frame_header){.type = MSG_hello, .body_len = (uint32_t)body.n, .body_crc = crc32c(0, body.p, body.n)},
+        header);
+    for (int i = 0; i < CROWD; i++)
+        ck_assert(writev(greeted[i], (struct iovec[]){{header, sizeof(header)}, {body.p, body.n}}, 2) > 0);
+    return 0;
+}
+
+static struct {
+    struct loop_timer timer;
+    int greeted[CROWD];
+    _Atomic int seen, most_at_once;
+} watcher;
+
+/* Fires in every iteration of the server's loop. */
+static void on_iteration(struct loop_timer *timer)
+{
+    const int seen = count_challenges(watcher.greeted, CROWD);
+    watcher.most_at_once = max((int)watcher.most_at_once, seen - watcher.seen);
+    watcher.seen = seen;
+    if (seen < CROWD)
+        loop_timer_start(s.loop, timer, clock_ns());
+}
+
+static int greet_and_watch(void *arg)
+{
+    loop_timer_init(&watcher.timer, on_iteration);
+    loop_timer_start(s.loop, &watcher.timer, 0);
+    return greet_together(watcher.greeted);
+}
+
+TEST(a_crowd_gets_its_challenges_in_batches)
+{
+    serve(ACCESS_CLOSED);
+    for (int i = 0; i < CROWD; i++)
+        watcher.greeted[i] = dial();
+    until(rpc_server_connections(s.server) == CROWD);
+    loop_call(s.loop, greet_and_watch, NULL);
+    until(watcher.seen == CROWD);
+    ck_assert_int_le(watcher.most_at_once, CROWD / 2);
+    for (int i = 0; i < CROWD; i++)
+        close(watcher.greeted[i]);
+    end_server();
+}
+
+static int call_all_here(void *arg)
+{
+    for (int i = 0; i < CROWD; i++)
+        call_here((struct client *)arg + i);
+    return 0;
+}
+
+TEST(clients_that_have_waited_for_their_challenge_are_served)
+{
+    static struct client clients[CROWD];
+    s.has_secrets = true;
+    serve(ACCESS_CLOSED);
+    for (int i = 0; i < CROWD; i++)
+        client_open(&clients[i], &s.cluster, s.port);
+    loop_call(s.loop, call_all_here, clients);
+    for (int i = 0; i < CROWD; i++) {
+        until(clients[i].done);
+        ck_ok(clients[i].result);
+        client_close(&clients[i]);
+    }
     end_server();
 }
 
