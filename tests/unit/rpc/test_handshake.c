@@ -487,7 +487,7 @@ TEST(a_crowd_gets_its_challenges_in_batches)
     until(rpc_server_connections(s.server) == CROWD);
     loop_call(s.loop, greet_and_watch, NULL);
     until(watcher.seen == CROWD);
-    ck_assert_int_le(watcher.most_at_once, CROWD / 2);
+    ck_assert_int_le(watcher.most_at_once, 16); /* one batch may end, and the next begin */
     for (int i = 0; i < CROWD; i++)
         close(watcher.greeted[i]);
     end_server();
