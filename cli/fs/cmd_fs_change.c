@@ -338,6 +338,17 @@ static int change_entry(const struct tree_entry *e, void *arg)
     return r ? r : ch->fan.first_error;
 }
 
+static int fail_change(struct cli *cli, int r, const char *what, const char *path)
+{
+    if (r != -CV_READ_ONLY_MOUNT)
+        return cli_fail_path(cli, r, what, path);
+    return cli_fail(
+        cli, r,
+        "the store cannot keep this restriction. Restrict the attachment's top directory, attach this part by "
+        "itself, or use cv mount update :/PATH --param uid=UID --param umask=077",
+        "%s :%s", what, path);
+}
+
 static int change_one(struct cli *cli, struct curvine *cv, const char *path, void *arg)
 {
     struct change *ch = arg;
@@ -351,7 +362,7 @@ static int change_one(struct cli *cli, struct curvine *cv, const char *path, voi
         if (r == 0)
             r = curvine_run(cv, &q);
         curvine_request_free(&q);
-        return r < 0 ? cli_fail_path(cli, r, what, path) : CLI_OK;
+        return r < 0 ? fail_change(cli, r, what, path) : CLI_OK;
     }
     char where[ERROR_PATH];
     fan_init(&ch->fan, cv);
@@ -362,7 +373,7 @@ static int change_one(struct cli *cli, struct curvine *cv, const char *path, voi
         snprintf(where, sizeof(where), "%s (at '%s')", path, ch->fan.first_name);
     fan_fini(&ch->fan);
     r = r ? r : waited;
-    return r < 0 ? cli_fail_path(cli, r, what, where) : CLI_OK;
+    return r < 0 ? fail_change(cli, r, what, where) : CLI_OK;
 }
 
 static int change(struct cli *cli, int argc, char **argv, bool mode)

@@ -8,6 +8,7 @@
 #include "base/bound.h"
 #include "meta/attachment/meta_freeze.h"
 #include "meta/access/meta_subtree.h"
+#include "meta/access/meta_restriction.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_eviction.h"
 #include "meta/step/meta_quota.h"
@@ -197,6 +198,20 @@ int op_attachment_add(struct run *u)
 
 /* --- detaching ---------------------------------------------------------------------------------------------------- */
 
+/* Leaves an empty directory with the rights of the attachment's top. The next attachment at this path takes it over. */
+static void leave_top(struct run *u, struct meta_inode *parent, struct text name, const struct meta_inode *top)
+{
+    struct meta_inode dir;
+    put_new_node(u, parent, &(struct new_node){.name = name, .mode = top->mode}, &dir);
+    dir.mode = top->mode;
+    dir.uid = top->uid;
+    dir.gid = top->gid;
+    dir.acl = top->acl;
+    dir.default_acl = top->default_acl;
+    put_inode(u, &dir);
+    put_op(u, REDO_mkdir, dir.id, parent->id, 0);
+}
+
 int op_attachment_remove(struct run *u)
 {
     const struct msg_attachment_remove *msg = &u->q->message.attachment_remove;
@@ -232,7 +247,9 @@ int op_attachment_remove(struct run *u)
         return r == -ENOENT ? -CV_BAD_FORMAT : r;
     if (u->dry)
         return 0;
-    r = put_reserve(u, 3 + DROP_LINK_ROWS, 2 * PUT_INODE_BYTES + 3 * PUT_NAME_BYTES);
+    const bool leaves = k->attachment.mode != ATTACHMENT_SCRATCH && restriction_is_on_top(u, &dir);
+    r = ids_left(u, leaves)
+            ?: put_reserve(u, 4 + DROP_LINK_ROWS + NEW_NODE_ROWS, 5 * PUT_INODE_BYTES + 4 * PUT_NAME_BYTES);
     if (r < 0)
         return r;
     put_op(u, REDO_attachment_remove, dir.id, msg->attachment, 0);
@@ -242,6 +259,8 @@ int op_attachment_remove(struct run *u)
     put_inode(u, &parent);
     int left = drop_link(u, &dir);
     put_op(u, REDO_rmdir, dir.id, parent.id, (uint64_t)left);
+    if (leaves)
+        leave_top(u, &parent, k->attachment.name, &dir);
     writeback_detached(u, msg->attachment);
     put_no_row(u, META_TABLE_attachment, key_of(key, meta_key_attachment(msg->attachment, key))); /* This frees k. */
     u->result.inode = dir.id;

@@ -129,8 +129,7 @@ static bool may_lose_files(struct run *u, const struct meta_inode *dir)
     return read_only(u, dir->attachment) || is_at_rest(u, dir);
 }
 
-/* Would a new import restore this inode exactly? An import may take the owner from the directory. Extended attributes
- * may have been set here, and would be lost. In a read-only attachment, that has changed the ctime. */
+/* Would a new import restore this inode exactly? */
 static bool is_as_imported(const struct run *u, const struct meta_inode *dir, const struct meta_inode *i)
 {
     if (i->flags & ~(uint32_t)(INODE_UNCHECKED | ATTR_INCOMPLETE) || i->epoch || i->writeback_due_ns)
@@ -139,11 +138,8 @@ static bool is_as_imported(const struct run *u, const struct meta_inode *dir, co
         return false;
     if (!i->ufs_at.n || i->ufs_at.p[0] == '/' || i->parent != dir->id)
         return false;
-    if (dir->flags & INODE_LOCAL_ATTRS && (i->uid != dir->uid || i->gid != dir->gid))
-        return false;
-    const bool is_untouched = i->ctime_ns == i->btime_ns;
-    return registry_find(&u->m->attachments, i->attachment)->attachment.written ? is_untouched && !i->xattr_count
-                                                                                : is_untouched || !i->xattr_count;
+    const bool is_written = registry_find(&u->m->attachments, i->attachment)->attachment.written;
+    return !forget_would_lose(dir, i) && (!is_written || (i->ctime_ns == i->btime_ns && !i->xattr_count));
 }
 
 /* Is this an empty file, a symlink, or a directory that is empty in the store too? */

@@ -37,6 +37,7 @@
 #include "meta/meta_path.h"
 #include "meta/step/meta_quota.h"
 #include "meta/access/meta_reserved.h"
+#include "meta/access/meta_restriction.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_forget.h"
 #include "meta/step/meta_date.h"
@@ -341,7 +342,7 @@ static int import_choose_action(struct import *m, uint32_t k)
     r = !same && may_go(m, &i, n) ? check_tree(m, &i) : 1;
     if (r == 0) {
         m->actions[k] = n->gone ? REMOVE : has_grown(m, n, &i) ? GROW : REPLACE;
-        m->bytes += 512 + inode_text_bytes(&i);
+        m->bytes += 512 + inode_text_bytes(&i) + i.acl.n;
     }
     m->unsaved += m->actions[k] == KEEP;
     texts_release(m->u, mark);
@@ -385,7 +386,17 @@ static void import_xattrs(struct run *u, struct meta_inode *i, struct text list)
     }
 }
 
-static void import_make(struct import *m, const struct meta_import_name *n, bool unchecked)
+/* May the old version's rights be narrower on purpose, while the store says nothing new about them? A writable
+ * attachment has stored its own, so a mode in the store is a later decision. */
+static bool may_inherit(const struct import *m, const struct meta_import_name *n, const struct meta_inode *old)
+{
+    const bool is_local = old->flags & INODE_LOCAL_ATTRS;
+    return n->mode ? is_local && read_only(m->u, old->attachment) : is_local || !origin_is_plain(m->u, old->attachment);
+}
+
+/* old: the inode that had the name, or a zeroed one. */
+static void import_make(struct import *m, const struct meta_import_name *n, bool unchecked,
+                        const struct meta_inode *old)
 {
     struct run *u = m->u;
     bool directory = n->directory, link = n->target.n, file = !directory && !link;
@@ -421,6 +432,8 @@ static void import_make(struct import *m, const struct meta_import_name *n, bool
     };
     import_xattrs(u, &i, n->xattrs);
     take_owner(m, n, &i);
+    if (file && S_ISREG(old->mode) && may_inherit(m, n, old))
+        restriction_inherit(old, &i);
     if (!directory) {
         i.ufs_mtime_ns = n->mtime_ns;
         i.ufs_length = n->size;
@@ -572,19 +585,24 @@ static void import_put(struct import *m)
             import_update(m, n, m->children[k], m->actions[k]);
             continue;
         }
+        struct meta_inode old = {};
+        const uint32_t mark = texts_mark(m->u);
         if (m->actions[k] == REPLACE || m->actions[k] == REMOVE) {
             struct meta_dentry d;
             int r = read_name(m->u, m->dir.id, n->name, &d);
             assert(r == 0);
             if (d.child != m->children[k])
                 continue;
+            r = read_inode(m->u, d.child, &old);
+            assert(r == 0);
             import_drop(m, n->name, d.child, m->actions[k] == REMOVE);
         }
         w->created += m->actions[k] == CREATE;
         w->replaced += m->actions[k] == REPLACE;
         w->removed += m->actions[k] == REMOVE;
         if (m->actions[k] != REMOVE)
-            import_make(m, n, n->unchecked && !m->was_checked[k]);
+            import_make(m, n, n->unchecked && !m->was_checked[k], &old);
+        texts_release(m->u, mark);
     }
 }
 
@@ -780,7 +798,8 @@ int inner_import(struct run *u)
 static bool may_sweep(const struct import *m, const struct meta_inode *i)
 {
     const struct meta *meta = m->u->m;
-    if (m->what->forgets && (S_ISDIR(i->mode) || handle_any(&meta->sessions, i->id) || !read_only(m->u, i->attachment)))
+    if (m->what->forgets && (S_ISDIR(i->mode) || handle_any(&meta->sessions, i->id) ||
+                             !read_only(m->u, i->attachment) || forget_would_lose(&m->dir, i)))
         return false;
     return may_go(m, i, NULL) && !seen_later(m, i->id) && !(is_vacant(i) && stays_vacant(m, i));
 }

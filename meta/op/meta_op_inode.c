@@ -2,6 +2,7 @@
 /* Operations on one inode: getattr, access, readlink, statfs, setattr, and updates of atime. */
 #include "meta/lease/meta_catalog.h"
 #include "meta/step/meta_quota.h"
+#include "meta/access/meta_restriction.h"
 #include "meta/access/meta_subtree.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_content.h"
@@ -158,6 +159,21 @@ static void set_mode(struct run *u, uint32_t mode, struct meta_inode *i)
         i->mode &= ~(uint32_t)S_ISGID;
 }
 
+static void set_rights(struct run *u, const struct msg_setattr *msg, struct meta_inode *i)
+{
+    if (msg->valid & (SETATTR_UID | SETATTR_GID))
+        set_owner(u, msg, i);
+    if (msg->valid & SETATTR_MODE)
+        set_mode(u, msg->mode, i);
+}
+
+static int check_restriction(struct run *u, const struct msg_setattr *msg, const struct meta_inode *i)
+{
+    struct meta_inode changed = *i;
+    set_rights(u, msg, &changed);
+    return restriction_check(u, i, &changed);
+}
+
 static void set_times(struct run *u, const struct msg_setattr *msg, struct meta_inode *i)
 {
     if (msg->valid & SETATTR_ATIME)
@@ -268,7 +284,7 @@ int op_setattr(struct run *u)
     if (r == 0)
         r = check_protection(u, msg, &i);
     if (r == 0)
-        r = check_owner(c, msg, &i);
+        r = check_owner(c, msg, &i) ?: check_restriction(u, msg, &i);
     if (r == 0)
         r = check_times(c, msg, &i);
     if (r == 0 && v & SETATTR_SIZE)
@@ -292,10 +308,7 @@ int op_setattr(struct run *u)
         const struct meta_inode old = i;
         if (v & SETATTR_SIZE)
             truncation_put(u, &i, &truncation, msg->handle);
-        if (v & (SETATTR_UID | SETATTR_GID))
-            set_owner(u, msg, &i);
-        if (v & SETATTR_MODE)
-            set_mode(u, msg->mode, &i);
+        set_rights(u, msg, &i);
         if (v & SETATTR_FLAGS)
             i.flags = (i.flags & ~PROTECTIONS) | msg->flags;
         set_times(u, msg, &i);

@@ -7,6 +7,7 @@
  */
 #include "base/bytes.h"
 #include "meta/access/meta_acl.h"
+#include "meta/access/meta_restriction.h"
 #include "meta/op/meta_op.h"
 #include "meta/step/meta_step.h"
 #include "meta/step/meta_vacant.h"
@@ -127,7 +128,7 @@ static int set_acl(struct run *u, uint64_t id, enum acl_kind kind, struct text v
     if (r < 0)
         return r;
     struct meta_inode i = old;
-    r = acl_set(&u->q->caller, &i, kind, value);
+    r = acl_set(&u->q->caller, &i, kind, value) ?: restriction_check(u, &old, &i);
     u->result.inode = id;
     if (r < 0 || (r = vacant_revive(u, &old)) < 0 || u->dry ||
         (i.mode == old.mode && text_equal(i.acl, old.acl) && text_equal(i.default_acl, old.default_acl)))

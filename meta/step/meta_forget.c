@@ -41,6 +41,13 @@ bool forget_mount_may_have(const struct meta *m, uint64_t directory)
 
 /* This clears the inode's base_version, since removing an inode without one sends no order to workers. A file that may
  * be open must keep its version. */
+/* An import may take the owner from the directory. An extended attribute that was set here has changed the ctime. */
+bool forget_would_lose(const struct meta_inode *dir, const struct meta_inode *i)
+{
+    return i->flags & INODE_LOCAL_ATTRS || (i->xattr_count && i->ctime_ns != i->btime_ns) ||
+           (dir->flags & INODE_LOCAL_ATTRS && (i->uid != dir->uid || i->gid != dir->gid));
+}
+
 void forget_without_drop(const struct run *u, struct meta_inode *file)
 {
     if (file->nlink == 1 && !handle_any(&u->m->sessions, file->id) && !may_be_open_unreported(u->m, file->id) &&

@@ -19,6 +19,9 @@ void forget_note_use(const struct run *u, const struct meta_inode *i);
  * reported before (meta_mounted.h). Any thread may call this. */
 void forget_note_shown(const struct run *u, const struct meta_inode *i);
 
+/* Has the inode an owner, a mode or extended attributes that a new import may not bring back? */
+bool forget_would_lose(const struct meta_inode *dir, const struct meta_inode *i);
+
 /*
  * Call this before the file loses its name, so that workers get no order to drop its blocks. Their blocks_check finds
  * any that they still have.

@@ -82,7 +82,7 @@ mode() { c mount --json | jq -r '.[] | select(.kind == "attached").mode'; }
         has "Read-only file system"
     done
     run ! chmod 600 "$M/file"
-    c fs chmod 600 :/data/file # these stay in the cluster, as in any read-only attachment
+    c fs chmod 755 :/data/file # these stay in the cluster, as in any read-only attachment
     c fs setxattr :/data/moved/a user.a b
     c sync flush
     c mount update :/data -p max_staleness=5m

@@ -227,7 +227,8 @@ TEST(meta_attachment_read_only_refuses_content_and_names)
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDONLY | O_TRUNC), e);
     ck_assert_int_eq(SEND(&g, open, .inode = f, .flags = O_RDONLY), 0);
     ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_SIZE, .size = 1), e);
-    ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_MODE, .mode = 0600), 0);
+    ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_MODE, .mode = 0600), e);
+    ck_assert_int_eq(SEND(&g, setattr, .inode = f, .valid = SETATTR_MODE, .mode = 0755), 0);
     ck_assert_uint_eq(g.q.response.setattr.attr.flags & INODE_LOCAL_ATTRS, INODE_LOCAL_ATTRS);
     ck_assert_int_eq(SEND(&g, access, .inode = f, .mask = 2), e);
     ck_assert_int_eq(SEND(&g, access, .inode = f, .mask = 4), 0);
