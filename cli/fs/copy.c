@@ -17,6 +17,7 @@
 #include "base/thread_pool.h"
 #include "cli/progress/interrupt.h"
 #include "client/rpc/client_query.h"
+#include "client/tree/replacement.h"
 
 #define HOLE 4096 /* an aligned range of this many zeros becomes a hole in a local file */
 
@@ -103,12 +104,23 @@ static int open_source(struct copier *c, struct side *s)
     return s->fd < 0 ? -errno : 0;
 }
 
+static void narrow_mode(struct copier *c, struct file *f)
+{
+    struct curvine_request q = {.op = CURVINE_LOOKUP, .inode = f->to.directory, .name = last_name(f->to.path)};
+    struct stat old;
+    if (f->to.place == COPY_HERE && lstat(f->to.path, &old) == 0)
+        f->mode = replacement_mode(f->mode, old.st_mode, old.st_gid == getegid());
+    else if (f->to.place == COPY_CLUSTER && run_request(c, &q) == 0)
+        f->mode = replacement_mode_of(f->mode, &q.attr, getegid());
+}
+
 static int open_target(struct copier *c, struct file *f)
 {
     struct side *s = &f->to;
     int r = temporary_name(s->path, &s->temporary);
     if (r < 0)
         return r;
+    narrow_mode(c, f);
     if (s->place == COPY_HERE) {
         s->fd = open(s->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
         return s->fd < 0 ? -errno : 0;
@@ -435,6 +447,9 @@ int copy_stream(struct curvine *cv, int fd, const char *to, uint32_t mode, bool 
     char *temporary cleanup(freep) = NULL;
     uint8_t *buffer cleanup(freep) = malloc(COPY_BUFFER);
     struct curvine_file *file = NULL;
+    struct curvine_attr old;
+    if (curvine_stat(cv, to, 0, &old) == 0)
+        mode = replacement_mode_of(mode, &old, getegid());
     int r = buffer ? temporary_name(to, &temporary) : -ENOMEM;
     if (r == 0)
         r = curvine_file_open(cv, temporary, O_WRONLY | O_CREAT | O_EXCL, mode, &file);

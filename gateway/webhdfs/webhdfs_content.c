@@ -86,8 +86,9 @@ static int close_written(struct web_call *c, int r, unsigned status)
 
 int web_create(struct web_call *c)
 {
+    const uint32_t rights = web_param(c->x, "permission") ? 0 : CURVINE_KEEP_RIGHTS;
     int r = files_do(c->cv, .op = CURVINE_PUBLISH, .file = c->file, .path = c->path,
-                     .path_flags = CURVINE_PARENTS | CURVINE_PREFIXES, .umask = c->x->gateway->umask,
+                     .path_flags = CURVINE_PARENTS | CURVINE_PREFIXES | rights, .umask = c->x->gateway->umask,
                      .flags = overwrites(c) ? CURVINE_ALWAYS : CURVINE_IF_NOT_FOUND);
     return close_written(c, r == -EISDIR ? -EEXIST : r, 201);
 }

@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/xattr_list.h"
+#include "client/tree/replacement.h"
 #include "job/job_why.h"
 #include "ufs/ufs_text.h"
 #include "ufs/ufs_upload.h"
@@ -243,11 +244,19 @@ static int to_store(struct copy_task *t)
 
 /* ---- into the namespace ----------------------------------------------------------------------------------------------------------------- */
 
-static int create(struct copy_task *t, char *path, struct curvine_file **ret)
+static uint32_t mode_for(const struct copy_task *t, const char *target)
+{
+    const uint32_t mode = t->from.mode ? t->from.mode & ACCESSPERMS : FILE_MODE;
+    struct curvine_attr old;
+    if ((t->flags & JOB_PRESERVE && t->from.mode) || curvine_stat(t->ends->to.cv, target, 0, &old) < 0)
+        return mode;
+    return replacement_mode_of(mode, &old, client_thread.caller->gid);
+}
+
+static int create(struct copy_task *t, char *path, uint32_t mode, struct curvine_file **ret)
 {
     struct curvine *cv = t->ends->to.cv;
     const int flags = O_WRONLY | O_CREAT | O_EXCL;
-    const uint32_t mode = t->from.mode ? t->from.mode & ACCESSPERMS : FILE_MODE;
     char *slash = strrchr(path, '/');
     int r = curvine_file_open(cv, path, flags, mode, ret);
     if (r != -ENOENT && r != -EEXIST)
@@ -310,7 +319,7 @@ static int to_namespace(struct copy_task *t)
     const char *name = strrchr(path, '/') + 1;
     snprintf(temporary, sizeof(temporary), "%.*s" JOB_TEMPORARY "%016llx", (int)(name - path), path,
              (unsigned long long)hash_bytes(0, name, strlen(name)));
-    r = create(t, temporary, &file);
+    r = create(t, temporary, mode_for(t, path), &file);
     uint64_t inode = r == 0 ? curvine_file_inode(file) : 0, there;
     r = r ? r : write_content(t, file);
     r = r ? r : copy_file_close(t, take(file));
