@@ -67,8 +67,8 @@ static const struct option_section *const own_sections[] = {&cluster_section, &m
 
 static const char *commands(void)
 {
-    return "  cv-master format --cluster UUID|new [--dir DIR]\n"
-           "      format an empty directory; new: for a new cluster, and print its id\n"
+    return "  cv-master format --cluster UUID|new [--dir DIR] [--open]\n"
+           "      format an empty directory; new: for a new cluster, and print its id; --open: start without a key\n"
            "  cv-master whose [--dir DIR]\n"
            "      print the id of the cluster it belongs to; the master may run\n"
            "  cv-master restore --cluster UUID --from BACKUP [--dir DIR] [--revoke KEYS] [--access MODE]\n"
@@ -171,7 +171,8 @@ static int format(const struct config *config, int count, char **arguments)
 {
     const struct master_options *o = config_options(config, master);
     const char *dir = o->dir, *id;
-    if (daemon_format_arguments(count, arguments, &id, &dir) < 0)
+    bool open;
+    if (daemon_format_arguments(count, arguments, &id, &dir, &open) < 0)
         return usage();
     struct uuid cluster = uuid_new(), there;
     struct buf why cleanup(buf_fini) = {0};
@@ -184,7 +185,7 @@ static int format(const struct config *config, int count, char **arguments)
     }
     int r = data_dirs_check(config, dir, cluster, &why);
     if (r == 0)
-        r = master_dir_format(dir, cluster);
+        r = master_dir_format(dir, cluster) ?: data_dir_set_first_access(dir, open);
     if (r == -CV_WRONG_CLUSTER)
         (void)buf_printf(&why, DATA_DIRS_HINT);
     if (r == -CV_ALREADY_FORMATTED && master_dir_cluster(dir, &there) == 0)

@@ -100,7 +100,7 @@ static const struct daemon_program program = {
     .sections = curvine_sections,
     .own = own_sections,
     .healthy = is_healthy,
-    .arguments = "[format --cluster UUID [--dir DIR] | whose [--dir DIR] | rejoin [--force] | adopt]",
+    .arguments = "[format --cluster UUID [--dir DIR] [--open] | whose [--dir DIR] | rejoin [--force] | adopt]",
     .ready = is_ready,
     .status = status_page,
     .reload = reload,
@@ -110,8 +110,9 @@ static const struct daemon_program program = {
 
 static int usage(void)
 {
-    fprintf(stderr, "usage: cv-worker [OPTIONS] [format --cluster UUID [--dir [KIND:SIZE]DIR] | whose [--dir DIR] | "
-                    "rejoin [--force] | adopt]\n");
+    fprintf(stderr,
+            "usage: cv-worker [OPTIONS] [format --cluster UUID [--dir [KIND:SIZE]DIR] [--open] | whose [--dir DIR] | "
+            "rejoin [--force] | adopt]\n");
     return DAEMON_USAGE;
 }
 
@@ -130,7 +131,8 @@ static int format(const struct config *config, int count, char **arguments)
 {
     const struct worker_options *o = config_options(config, worker);
     const char *dir = NULL, *id;
-    if (daemon_format_arguments(count, arguments, &id, &dir) < 0)
+    bool open;
+    if (daemon_format_arguments(count, arguments, &id, &dir, &open) < 0)
         return usage();
     struct buf why cleanup(buf_fini) = {0};
     struct uuid cluster, there;
@@ -147,7 +149,7 @@ static int format(const struct config *config, int count, char **arguments)
         return DAEMON_FAILED;
     int r = data_dirs_check(config, d.path, cluster, &why);
     if (r == 0)
-        r = worker_dir_format(&d, cluster, &worker);
+        r = worker_dir_format(&d, cluster, &worker) ?: data_dir_set_first_access(d.path, open);
     if (r == -CV_WRONG_CLUSTER)
         (void)buf_printf(&why, DATA_DIRS_HINT);
     if (r == -CV_ALREADY_FORMATTED && whose(d.path, &there) == 0)

@@ -66,7 +66,7 @@ static void add_strangers(struct victims *v, const struct msg_auth_status_respon
         rec_for_each (stranger, other, &a->strangers)
             if (earlier && earlier--)
                 listed |= other.pid == s.pid && text_equal(other.host, s.host);
-        if (!listed)
+        if (!listed && (!s.outsider || a->feature_level >= ACCESS_LEVEL_OUTSIDERS))
             add_victim(v, s.program, s.host, s.pid, s.old ? "is too old for keys" : "has no key");
     }
     v->count += a->more;

@@ -75,9 +75,11 @@ int restore_found_node(const struct restore *x)
                              "--access",
                              x->access > x->facts.access ? access_mode_name(x->access) : "",
                              NULL};
-    const char *format[SETS_MAX * 2 + 16] = {journal, "format", "--cluster", cluster,         "--single", "--behind",
+    const char *format[SETS_MAX * 2 + 17] = {journal, "format", "--cluster", cluster,         "--single", "--behind",
                                              behind,  "--dir",  d->journal,  "--incarnation", incarnation};
     uint32_t n = 11;
+    if (x->access <= ACCESS_OPEN)
+        format[n++] = "--open";
     if (config) {
         format[n++] = "--config";
         format[n++] = config;

@@ -14,6 +14,7 @@
 #include "base/printable.h"
 #include "cli/cluster/cluster_pods.h"
 #include "cli/cluster/cluster_problems.h"
+#include "cli/cluster/open_ports.h"
 #include "cli/daemons/host.h"
 #include "cli/release.h"
 #include "cli/rpc/connect.h"
@@ -488,6 +489,8 @@ static void make_table(struct cluster_survey *l)
     }
     if (m->leader && raft_view_voters(&l->view.voters, false) == 2)
         found(l, HEALTH_TWO_VOTERS, TEXT(""), "cv raft add HOST:PORT (a third vote may be --journal-only)");
+    if (m->leader && m->leader->response.open_undeclared && open_ports_any(m, &l->view.voters))
+        found(l, HEALTH_OPEN_TO_NETWORK, TEXT(""), "cv auth close; if it is open on purpose: cv auth open");
 }
 
 /* ---- querying ---------------------------------------------------------------------------------------------------- */

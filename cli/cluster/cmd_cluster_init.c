@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "auth/auth_file.h"
 #include "base/error.h"
 #include "base/file.h"
 #include "base/printable.h"
@@ -18,6 +19,7 @@
 #include "cli/auth/cluster_key.h"
 #include "cli/daemons/host.h"
 #include "cli/host/process.h"
+#include "conf/data_dirs.h"
 #include "conf/program.h"
 
 #define ID_FILE "/var/lib/curvine/cluster-id"
@@ -25,7 +27,7 @@
 struct plan {
     const char *peers, *self, *cluster;
     const char *listen; /* NULL: loopback for a new single-host cluster, otherwise as configured */
-    bool single;
+    bool single, open;
     char id[UUID_STRING];
     const struct passwd *user; /* NULL: we are not root, or the user is missing; formats then run as us */
 };
@@ -41,11 +43,14 @@ static int read_id(char id[UUID_STRING])
     return r;
 }
 
-static int write_id(const struct plan *p)
+static int write_id(struct cli *cli, const struct plan *p)
 {
     char line[UUID_STRING + 1];
+    if (read_id(line) == 0 && strcmp(line, p->id) == 0)
+        return CLI_OK;
     snprintf(line, sizeof(line), "%s\n", p->id);
-    return file_replace(AT_FDCWD, ID_FILE, &(struct file_content){line, strlen(line), 0666});
+    const int r = file_replace(AT_FDCWD, ID_FILE, &(struct file_content){line, strlen(line), 0666});
+    return r < 0 ? cli_fail(cli, r, "be root: sudo cv cluster init", "write '" ID_FILE "'") : CLI_OK;
 }
 
 /* The cluster that an existing data directory belongs to. */
@@ -112,8 +117,7 @@ static int choose_id(struct cli *cli, struct plan *p, const struct host_daemon d
     if (was_begun && !first && !uuid_equal(begun, wanted))
         return cli_usage(cli, "this host belongs to cluster %s already (" ID_FILE ")", known);
     uuid_format(wanted, p->id);
-    r = was_begun && uuid_equal(begun, wanted) ? 0 : write_id(p);
-    return r < 0 ? cli_fail(cli, r, "be root: sudo cv cluster init", "write '" ID_FILE "'") : CLI_OK;
+    return CLI_OK;
 }
 
 /* Creates a missing directory for the services' user, with its parents. */
@@ -171,6 +175,8 @@ static int format(struct cli *cli, const struct plan *p, const struct host_daemo
     }
     if (journal && p->single)
         argv[n++] = "--single";
+    if (p->open)
+        argv[n++] = "--open";
     argv[n] = NULL;
     r = process_run(argv);
     if (r == -ECHILD) { /* the tool has printed its reason */
@@ -206,19 +212,6 @@ static void say_next(const struct host_daemon daemons[HOST_DAEMONS], bool restar
     }
 }
 
-/* Creates the cluster key for a new single-host cluster, which thus starts closed. An existing key file is kept, and
- * made readable for the services. Any other cluster is closed only if that file says so. */
-static int ensure_key(struct cli *cli, bool founds_alone)
-{
-    char path[PATH_MAX];
-    int status = cluster_key_path(cli, path);
-    if (status != CLI_OK)
-        return status;
-    if (access(path, F_OK) == 0)
-        return cluster_key_share(cli, path);
-    return founds_alone ? cluster_key_make(cli, path, ACCESS_CLOSED, false) : CLI_OK;
-}
-
 static bool has_data(const struct found found[HOST_DAEMONS])
 {
     for (size_t i = 0; i < HOST_DAEMONS; i++)
@@ -227,10 +220,54 @@ static bool has_data(const struct found found[HOST_DAEMONS])
     return false;
 }
 
+static bool formats_any(const struct host_daemon daemons[HOST_DAEMONS])
+{
+    for (size_t i = 0; i < HOST_DAEMONS; i++)
+        if (daemons[i].state == HOST_UNFORMATTED)
+            return true;
+    return false;
+}
+
+/* Refuses a host that would join a cluster without its key, and --open beside a key that closes the cluster. */
+static int check_key(struct cli *cli, const struct plan *p, const char *path, bool joins)
+{
+    struct auth_file f cleanup(auth_file_wipe) = {.count = 0};
+    const int r = auth_file_read(path, &f);
+    if (p->open && r == 0 && f.mode > ACCESS_OPEN)
+        return cli_usage(cli, "--open, but '%s' closes the cluster: remove that file, or start and type cv auth open",
+                         path);
+    if (p->open || !joins || r != -ENOENT)
+        return CLI_OK;
+    cli_say(cli,
+            "cv cluster init: this host lacks the cluster key; nothing was changed\n"
+            "  try: copy %s from the first host. If the cluster is open, add --open\n",
+            path);
+    return CLI_FAILED;
+}
+
+/* Creates the cluster key on the first host. An existing key file is kept, and made readable for the services. */
+static int ensure_key(struct cli *cli, const char *path, bool creates)
+{
+    if (access(path, F_OK) == 0)
+        return cluster_key_share(cli, path);
+    return creates ? cluster_key_make(cli, path, ACCESS_CLOSED, false) : CLI_OK;
+}
+
+/* With --open, a daemon that was formatted without that flag no longer waits for a key. */
+static int keep(struct cli *cli, const struct plan *p, const struct host_daemon *d)
+{
+    const int r = p->open ? data_dir_set_first_access(d->dir, true) : 0;
+    if (r < 0)
+        return cli_fail(cli, r, "be root: sudo cv cluster init", "note --open in '%s'", d->dir);
+    print_text(stderr, "%-10s  %s: %s, left alone\n", d->program, d->dir, host_state_name(d->state));
+    return CLI_OK;
+}
+
 static int init(struct cli *cli, struct plan *p)
 {
     struct host_daemon daemons[HOST_DAEMONS];
     struct found found[HOST_DAEMONS];
+    char key[PATH_MAX];
     int status = host_inspect(cli, daemons);
     if (status != CLI_OK)
         return status;
@@ -245,24 +282,27 @@ static int init(struct cli *cli, struct plan *p)
         return cli_usage(cli, "a journal begins with --single (this host alone) or --peers A:8996,B:8996,C:8996 (the "
                               "same list on each host, and after the first also --cluster-id ID)");
     p->user = host_user();
-    status = choose_id(cli, p, daemons, found);
-    bool alone = daemons[0].state == HOST_UNFORMATTED && p->single;
-    if (status == CLI_OK)
-        status = ensure_key(cli, alone && !has_data(found));
+    const bool alone = daemons[0].state == HOST_UNFORMATTED && p->single;
+    const bool is_first = daemons[0].state == HOST_UNFORMATTED && !has_data(found) && (p->single || !p->cluster);
+    status = choose_id(cli, p, daemons, found) ?: cluster_key_path(cli, key);
+    status = status ?: check_key(cli, p, key, !is_first && formats_any(daemons));
+    status = status ?: write_id(cli, p) ?: ensure_key(cli, key, is_first && !p->open);
     if (status == CLI_OK && (p->listen || alone))
         status = host_listen(cli, p->listen ? p->listen : "127.0.0.1", p->listen);
     for (size_t i = 0; status == CLI_OK && i < HOST_DAEMONS; i++) {
         if (daemons[i].state == HOST_UNFORMATTED)
             status = format(cli, p, &daemons[i]);
         else if (daemons[i].state != HOST_ABSENT)
-            print_text(stderr, "%-10s  %s: %s, left alone\n", daemons[i].program, daemons[i].dir,
-                       host_state_name(daemons[i].state));
+            status = keep(cli, p, &daemons[i]);
     }
     if (status != CLI_OK)
         return status;
     print_text(stdout, "cluster %s\n", p->id);
+    if (p->peers && !p->open)
+        cli_say(cli, "copy %s to the same place on each host with a daemon\n", key);
     if (p->peers)
-        cli_say(cli, "on the other hosts: cv cluster init --cluster-id %s --peers %s\n", SHELL(p->id), SHELL(p->peers));
+        cli_say(cli, "on the other hosts: cv cluster init --cluster-id %s --peers %s%s\n", SHELL(p->id),
+                SHELL(p->peers), p->open ? " --open" : "");
     say_next(daemons, p->listen);
     return CLI_OK;
 }
@@ -270,6 +310,7 @@ static int init(struct cli *cli, struct plan *p)
 int cmd_cluster_init(struct cli *cli, int argc, char **argv)
 {
     struct plan p = {.single = cli_flag(cli, "single"),
+                     .open = cli_flag(cli, "open"),
                      .peers = cli_value(cli, "peers"),
                      .self = cli_value(cli, "self"),
                      .cluster = cli_value(cli, "cluster-id"),

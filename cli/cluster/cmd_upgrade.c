@@ -6,15 +6,19 @@
  * workers, journals and mounts (cli/rpc/process_list.h). Masters and workers must know a level before it is raised.
  * Other processes are named, but do not block it. */
 #include <inttypes.h>
+#include <limits.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "cli/auth/auth_leader.h"
 #include "cli/rpc/cluster_view.h"
 #include "cli/rpc/connect.h"
 #include "cli/rpc/process_list.h"
 #include "client/rpc/client_query.h"
+#include "wire/access.h"
 
 #define PATIENCE_MS  2000
 #define POLL_MS      10000
@@ -311,6 +315,43 @@ static int raise_level(struct upgrade *u)
     return CLI_OK;
 }
 
+static void say_outsider(struct cli *cli, const struct rec_stranger *s)
+{
+    char here[HOST_NAME_MAX + 1] = "";
+    (void)gethostname(here, sizeof(here) - 1);
+    const struct passwd *user = text_equal(s->host, text_of(here)) ? getpwuid(s->uid) : NULL;
+    cli_say(cli, "  %s%suid %u on " TEXT_FMT ": " TEXT_FMT ", pid %u\n", user ? user->pw_name : "", user ? ", " : "",
+            s->uid, TEXT_ARG(s->host), TEXT_ARG(s->program), s->pid);
+}
+
+/* Names the programs of local accounts that ACCESS_LEVEL_OUTSIDERS would lock out. The leader knows them all: without
+ * a key, a client of a closed cluster reaches only the master of its own host. */
+static int check_local_accounts(struct upgrade *u)
+{
+    struct auth_leader l cleanup(auth_leader_fini) = {};
+    uint32_t count = 0, last_pid = 0;
+    if (u->level >= ACCESS_LEVEL_OUTSIDERS || u->newest < ACCESS_LEVEL_OUTSIDERS ||
+        u->view.leader->response.access <= ACCESS_OPEN)
+        return CLI_OK;
+    const int status = auth_leader_query(u->cli, &l);
+    if (status != CLI_OK)
+        return status;
+    rec_for_each (stranger, s, &l.status.strangers) {
+        if (!s.outsider || (count && s.pid == last_pid))
+            continue;
+        if (!count++)
+            cli_say(u->cli,
+                    "cv upgrade finish: these accounts have no key, and lose access at the new feature level:\n");
+        say_outsider(u->cli, &s);
+        last_pid = s.pid;
+    }
+    if (!count || cli_flag(u->cli, "force"))
+        return CLI_OK;
+    cli_say(u->cli, "  try: there, usermod -aG curvine-users NAME (or the group in cluster.local_group), and start the "
+                    "program again after a new login; or add --force. Nothing was changed\n");
+    return CLI_FAILED;
+}
+
 int cmd_upgrade_finish(struct cli *cli, int argc, char **argv)
 {
     struct upgrade u cleanup(upgrade_end) = {.cli = cli};
@@ -330,6 +371,8 @@ int cmd_upgrade_finish(struct cli *cli, int argc, char **argv)
         snprintf(done, sizeof(done), "feature level %u already, nothing was changed", u.level);
         return print(&u, done, NULL);
     }
+    if ((status = check_local_accounts(&u)) != CLI_OK)
+        return status;
     if (cli_flag(cli, "dry-run")) {
         snprintf(done, sizeof(done), "would raise the feature level from %u to %u; nothing was changed", u.level,
                  u.newest);

@@ -56,6 +56,23 @@ static void add_workers(struct open_ports *p, const struct cluster_view *masters
     }
 }
 
+static void add_daemons(struct open_ports *p, const struct cluster_view *masters, const struct raft_view *journals)
+{
+    add_masters(p, masters);
+    for (uint32_t i = 0; journals->count > 1 && i < journals->count; i++)
+        add(p, "cv-journal", journals->members[i].address); /* a single voter's journal opens no port */
+    add_workers(p, masters);
+}
+
+bool open_ports_any(const struct cluster_view *masters, const struct raft_view *journals)
+{
+    struct open_ports p = {.list = json_array()};
+    add_daemons(&p, masters, journals);
+    json_decref(p.list);
+    buf_fini(&p.shown);
+    return p.count;
+}
+
 /* Adds the HTTP ports of the daemons in this host's configuration. */
 static void add_http(struct open_ports *p, struct cli *cli)
 {
@@ -80,12 +97,8 @@ json_t *open_ports_find(struct cli *cli, const struct cluster_view *masters, con
                         char shown[OPEN_PORTS_TEXT])
 {
     struct open_ports p = {.list = json_array()};
-    if (masters) {
-        add_masters(&p, masters);
-        for (uint32_t i = 0; journals->count > 1 && i < journals->count; i++)
-            add(&p, "cv-journal", journals->members[i].address); /* a single voter's journal opens no port */
-        add_workers(&p, masters);
-    }
+    if (masters)
+        add_daemons(&p, masters, journals);
     add_http(&p, cli);
     if (p.count > SHOWN_MAX)
         p.r |= buf_printf(&p.shown, " and %u more", p.count - SHOWN_MAX);

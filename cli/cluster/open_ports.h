@@ -13,3 +13,6 @@
  * configuration. If `masters` is NULL, only the HTTP ports are listed, since they never require a key. */
 json_t *open_ports_find(struct cli *cli, const struct cluster_view *masters, const struct raft_view *journals,
                         char shown[OPEN_PORTS_TEXT]);
+
+/* Returns whether other hosts can reach a master, a journal or a worker. */
+bool open_ports_any(const struct cluster_view *masters, const struct raft_view *journals);

@@ -162,7 +162,15 @@ int local_start(struct cli *cli, const char *dir, const struct local_daemon *d, 
         local_gateway_config(dir, config, sizeof(config));
     snprintf(log, sizeof(log), "%s/log/%s.log", dir, d->name);
     const bool wiped = was_wiped(cli, dir, d, config);
-    const char *const argv[] = {d->program, "--config", config, wiped ? "--set" : NULL, "worker.temporary=true", NULL};
+    /* The cluster's directory has mode 700. So an account that reaches a socket has been let in by the owner. */
+    const char *const argv[] = {d->program,
+                                "--config",
+                                config,
+                                "--set",
+                                "cluster.local_group=*",
+                                wiped ? "--set" : NULL,
+                                "worker.temporary=true",
+                                NULL};
     if (wiped)
         print_text(stderr, "%-10s has lost its data, and begins with an empty cache\n", d->name);
     int r = process_start(argv, log, true, deadline_ns, ret);

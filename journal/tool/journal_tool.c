@@ -17,9 +17,10 @@ static const struct {
     int (*run)(struct tool *t);
     const char *usage, *help;
 } tools[] = {
-    {"format", tool_format, "--cluster UUID|new --single | --peers A,B,C [--self A] [--journal-only C]",
-     "make the log of a founding voter"},
-    {"join", tool_format, "--cluster UUID [--incarnation N]", "make an empty log for a member that will be added"},
+    {"format", tool_format, "--cluster UUID|new --single | --peers A,B,C [--self A] [--journal-only C] [--open]",
+     "make the log of a founding voter; --open: start without a key"},
+    {"join", tool_format, "--cluster UUID [--incarnation N] [--open]",
+     "make an empty log for a member that will be added"},
     {"whose", tool_whose, "", "print the id of the cluster this log belongs to; the journal may run"},
     {"describe", tool_describe, "", "print its cluster, incarnation and node as JSON"},
     {"check", tool_check, "[--json] [--repair-tail [--yes UUID]]",
@@ -38,6 +39,7 @@ static const struct option long_options[] = {
     {"dir", required_argument, NULL, 'd'},
     {"cluster", required_argument, NULL, 'C'},
     {"single", no_argument, NULL, '1'},
+    {"open", no_argument, NULL, 'o'},
     {"peers", required_argument, NULL, 'p'},
     {"self", required_argument, NULL, 'S'},
     {"from", required_argument, NULL, 'f'},
@@ -95,6 +97,7 @@ static int parse(struct tool *t, int argc, char **argv)
         case 'd': t->dir = optarg; break;
         case 'C': t->cluster = optarg; break;
         case '1': t->single = true; break;
+        case 'o': t->open = true; break;
         case 'p': t->peers = optarg; break;
         case 'S': t->self = optarg; break;
         case 'b': good = parse_number(optarg, &t->behind); break;

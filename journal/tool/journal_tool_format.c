@@ -173,7 +173,7 @@ int tool_format(struct tool *t)
         (void)buf_printf(&why, DATA_DIRS_HINT);
         return tool_failed(t, r, &why);
     }
-    r = journal_store_format(t->dir, &format, &why);
+    r = journal_store_format(t->dir, &format, &why) ?: data_dir_set_first_access(t->dir, t->open);
     if (r == -CV_ALREADY_FORMATTED) {
         if (join && joined_already(t, format.cluster))
             return TOOL_OK;

@@ -22,7 +22,7 @@ struct tool {
     struct config *config;
     const char *dir;
     const char *cluster, *peers, *self, *journal_only, *keep, *yes;
-    bool single, json, repair_tail;
+    bool single, open, json, repair_tail;
     uint64_t from, to, behind, incarnation;
     char **arguments; /* the directories that `compare` gets */
     int argument_count;

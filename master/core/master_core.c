@@ -151,6 +151,14 @@ void master_core_adopt_access(const struct master_core *c)
     auth_ring_adopt(auth_process_ring(), master_core_access(c));
 }
 
+bool master_core_is_open_undeclared(struct master_core *c)
+{
+    master_core_read_lock(c);
+    const bool is_decided = master_core_access(c) || auth_ring_began_open(auth_process_ring());
+    master_core_unlock(c);
+    return !is_decided && auth_ring_mode(auth_process_ring()) == ACCESS_OPEN;
+}
+
 int master_core_damaged(struct master_core *c, int error)
 {
     uint64_t now = clock_ns(), none = 0;

@@ -116,6 +116,8 @@ enum access_mode master_core_access(const struct master_core *c);
 /* Adopts the stored access mode, since this master's directory may be new or restored and lack it. Call under the lock,
  * before serving. */
 void master_core_adopt_access(const struct master_core *c);
+/* Returns whether the cluster is open without cv auth open or --open. It takes the read lock. */
+bool master_core_is_open_undeclared(struct master_core *c);
 
 /* Any thread. Records that a row cannot be read, and logs the first such error. Returns the error for the client:
  * -CV_BUSY while another master may be about to take over, and `error` afterwards. */

@@ -31,9 +31,26 @@ static int resolve_principal(struct master_core *core, struct auth_principal *p,
     return r == -CV_KEY_REVOKED && !master_core_leads(core) ? -CV_NOT_LEADER : r;
 }
 
+static uint32_t level_of(struct master_core *core)
+{
+    master_core_read_lock(core);
+    uint32_t level = meta_level(core->meta);
+    master_core_unlock(core);
+    return level;
+}
+
+/* This is the rule for the sockets of workers too, because they query the leader for each plain user. */
+static bool admits_outsiders(struct master_core *core)
+{
+    return auth_ring_mode(auth_process_ring()) == ACCESS_OPEN || level_of(core) < ACCESS_LEVEL_OUTSIDERS;
+}
+
 int master_keys_admit(struct auth_principal *p, void *net)
 {
-    return resolve_principal(((struct master_net *)net)->core, p, NULL);
+    struct master_core *core = ((struct master_net *)net)->core;
+    if (p->outsider)
+        return admits_outsiders(core) ? 0 : -CV_KEY_NEEDED;
+    return resolve_principal(core, p, NULL);
 }
 
 int master_keys_id_map(struct master_core *core, const struct auth_principal *p, struct buf *id_map)
@@ -81,7 +98,7 @@ static int client_of(struct master_core *core, const struct msg_capability *m, s
     if (m->key.n)
         return principal_of(core, m->key, 0, ret);
     *ret = (struct auth_principal){.proof = AUTH_BY_KERNEL, .role = AUTH_READ_WRITE, .holder = HOLDER_USER(m->uid)};
-    return 0;
+    return m->outsider && !admits_outsiders(core) ? -CV_NOT_ADMITTED : 0;
 }
 
 int master_keys_begin_capability(struct master_net *n, struct meta_request *q, struct buf *id_map)
@@ -171,14 +188,6 @@ int master_keys_secret(struct master_net *n, const struct rpc_request *rpc, stru
                                             requester,
                                             {p + n_secret, (uint32_t)texts->n - n_secret}};
     return r;
-}
-
-static uint32_t level_of(struct master_core *core)
-{
-    master_core_read_lock(core);
-    uint32_t level = meta_level(core->meta);
-    master_core_unlock(core);
-    return level;
 }
 
 int master_keys_status(struct master_net *n, struct msg_auth_status_response *ret, struct buf *texts)

@@ -8,7 +8,7 @@
 
 #include "master/net/master_net.h"
 
-/* Decides whether a client's key is admitted; it is the callback rpc_server_options.admit. Only the leader can know
+/* Decides whether a client's key or an outsider is admitted; it is the callback rpc_server_options.admit. Only the leader can know
  * that a key is unknown, so followers return -CV_NOT_LEADER. */
 int master_keys_admit(struct auth_principal *p, void *net);
 

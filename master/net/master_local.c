@@ -94,6 +94,7 @@ static int serve_cluster_status(struct local_request *o)
     due += master_process_list_certificates(o->n->o->process_list, true, &o->texts);
     *nodes = wire_list_of(&o->texts, nodes->count + unsaved + lost + due);
     o->response.status.access = (uint8_t)auth_ring_mode(auth_process_ring());
+    o->response.status.open_undeclared = master_core_is_open_undeclared(o->n->core);
     const bool subtree = rpc_peer_principal(o->rpc->peer)->subtree;
     return subtree || !paths ? hide_problems(o, subtree, nodes) : 0;
 }

@@ -74,8 +74,8 @@ uint32_t master_peers_strangers(struct master_peers *all, struct buf *list, uint
     pthread_mutex_lock(&all->lock);
     list_for_each (e, &all->strangers) {
         const struct master_peer *p = list_entry(e, struct master_peer, stranger);
-        const struct rec_stranger s = {text_of(p->host), text_of(p->program), p->pid, text_of(p->address),
-                                       !p->who.knows_keys};
+        const struct rec_stranger s = {text_of(p->host),   text_of(p->program), p->pid, text_of(p->address),
+                                       !p->who.knows_keys, p->who.outsider,     p->uid};
         *(count < STRANGERS_MAX && rec_stranger_append(list, &s) == 0 ? &count : &more) += 1;
     }
     pthread_mutex_unlock(&all->lock);
@@ -83,11 +83,11 @@ uint32_t master_peers_strangers(struct master_peers *all, struct buf *list, uint
     return count;
 }
 
-/* Returns whether the peer has a daemon's rights without having proved a key. A closed cluster would refuse such a
- * peer, unless it can use the unix socket instead. */
+/* Returns whether the peer is an outsider, or has a daemon's rights without having proved a key. A closed cluster would
+ * refuse such a peer, unless it can use the unix socket instead. */
 static bool is_stranger(const struct auth_principal *who)
 {
-    return who->proof == AUTH_BY_NOTHING && who->role == AUTH_DAEMON;
+    return who->outsider || (who->proof == AUTH_BY_NOTHING && who->role == AUTH_DAEMON);
 }
 
 int master_peer_new(struct master_peers *all, struct rpc_peer *p, const struct msg_hello *hello, struct buf *id_map,

@@ -29,7 +29,7 @@
 #define WATCH_COUNTS_(X) \
     X(nodes_in_maintenance) X(down_blocks) X(gateways_up) X(gateways_down) X(keys_expiring) X(keys_unusable) \
     X(quotas_nearly_full) X(quotas_full) X(tables_nearly_full) X(backup_age_seconds) X(backup_overdue) \
-    X(drill_age_seconds) X(drill_failed)
+    X(drill_age_seconds) X(drill_failed) X(open_to_network)
 // clang-format on
 
 struct findings {

@@ -136,6 +136,11 @@ static void check_table(struct findings *f, const char *name, uint64_t used, uin
                      advice);
 }
 
+static bool is_loopback(const char *host)
+{
+    return strncmp(host, "127.", strlen("127.")) == 0 || strcmp(host, "::1") == 0 || strcmp(host, "localhost") == 0;
+}
+
 void watch_limits(struct master_watch *w, struct findings *f)
 {
     struct meta_stats stats;
@@ -145,6 +150,7 @@ void watch_limits(struct master_watch *w, struct findings *f)
     for (struct rec_job j = {0}; meta_job_next(w->o.core->meta, j.id, &j);)
         jobs += !job_has_ended(&j);
     master_core_unlock(w->o.core);
+    f->open_to_network = !is_loopback(w->o.options->listen) && master_core_is_open_undeclared(w->o.core);
     check_table(f, "sessions", stats.sessions, w->o.options->sessions_max, "raise master.sessions_max");
     check_table(f, "jobs", jobs, bound(meta_jobs_open), "cancel some of: cv jobs list --active");
     check_table(f, "keys", check_keys(w, f), bound(meta_records), "revoke some of: cv auth list");

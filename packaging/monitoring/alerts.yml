@@ -362,6 +362,13 @@ groups:
         annotations:
           summary: a table of the masters is nearly full
           description: Run "cv health" for the action, and "cv health explain TABLE_NEARLY_FULL" for the cause.
+      - alert: CurvineOpenToNetwork
+        expr: max by (cluster) (curvine_master_open_to_network and curvine_master_leading == 1) > 0
+        for: 5m
+        labels: {severity: warning, code: OPEN_TO_NETWORK}
+        annotations:
+          summary: the cluster is open to other hosts
+          description: Run "cv health" for the action, and "cv health explain OPEN_TO_NETWORK" for the cause.
       - alert: CurvineTwoVoters
         expr: count by (cluster) (up{job="curvine-journal"}) == 2
         for: 1h

@@ -71,7 +71,8 @@ int auth_permits(const struct auth_principal *p, uint16_t type)
 
 bool auth_is_refusal(int error)
 {
-    return error == -CV_AUTH_FAILED || (-error >= CV_KEY_NEEDED && -error <= CV_NO_CLUSTER_KEY);
+    return error == -CV_AUTH_FAILED || error == -CV_NOT_ADMITTED ||
+           (-error >= CV_KEY_NEEDED && -error <= CV_NO_CLUSTER_KEY);
 }
 
 int auth_principal_settle(struct auth_principal *p, const struct rec_key *record, uint64_t wall_ns)

@@ -21,6 +21,7 @@ struct auth_principal {
     uint64_t subtree; /* the inode of the directory to which the key is confined; 0: the whole namespace */
     enum auth_squash squash;
     uint32_t uid, gid; /* with AUTH_BY_KERNEL the peer's ids, otherwise the ids to which squashing maps its users */
+    bool outsider;     /* the peer is a plain user who is not in cluster.local_group */
     bool encrypted;
     bool knows_keys; /* the peer's program is new enough to support authentication by keys */
     bool loopback;   /* the peer has connected by TCP from this host */

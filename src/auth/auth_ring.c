@@ -17,6 +17,7 @@
 #include "base/log.h"
 #include "base/printable.h"
 #include "conf/common_options.h"
+#include "conf/data_dirs.h"
 
 #define SOURCES_MAX 4
 #define FILES_BYTES (SOURCES_MAX * sizeof(struct auth_file))
@@ -34,6 +35,8 @@ struct auth_ring {
     _Atomic enum access_mode mode;
     enum access_mode stored; /* the mode in access_path; only the thread of auth_ring_obey() uses it */
     int store_error;
+    enum access_mode first; /* the mode in DATA_DIR_FIRST_ACCESS; ACCESS_UNSET: a version before 0.8 has formatted */
+    struct auth_group local_group;
     pthread_mutex_t lock; /* guards the fields below */
     bool mode_is_set;     /* the access mode was set explicitly, so the key files no longer change it */
     struct source sources[SOURCES_MAX];
@@ -167,7 +170,10 @@ static int open_daemon(struct auth_ring *r, const struct auth_ring_options *o)
     int e = copy_path(path, &r->access_path);
     r->stored = read_stored(path);
     r->mode_is_set = r->stored != ACCESS_UNSET;
-    r->mode = max(r->stored, (enum access_mode)ACCESS_OPEN);
+    snprintf(path, sizeof(path), "%s/" DATA_DIR_FIRST_ACCESS, o->data_dir);
+    r->first = read_stored(path);
+    r->mode = r->stored ?: r->first ?: ACCESS_OPEN;
+    r->local_group = o->local_group;
     e = e ? e : auth_cluster_key_path(o->config, o->config_path, path, sizeof(path));
     e = e ? e : add_source(r, path);
     if (e < 0)
@@ -177,6 +183,14 @@ static int open_daemon(struct auth_ring *r, const struct auth_ring_options *o)
         log_error(e, "read the cluster key in '%s'%s", path,
                   e == -EACCES ? " (chown root:curvine and chmod 640 let the services read it)" : "");
         return -CV_KEY_BAD;
+    }
+    if (e < 0 && r->mode > ACCESS_OPEN && !r->stored) {
+        log_error(
+            0,
+            "a new cluster is closed, and this host lacks its key '%s': copy that file from the first host, or on "
+            "the first host make it with cv auth init. For an open cluster: cv cluster init --open",
+            path);
+        return -CV_NO_CLUSTER_KEY;
     }
     if (e < 0 && r->mode > ACCESS_OPEN)
         log_error(-CV_NO_CLUSTER_KEY, "the cluster is closed, so nobody can connect by TCP until '%s' is there", path);
@@ -350,6 +364,19 @@ void auth_ring_obey(struct auth_ring *r, enum access_mode mode)
     r->store_error = e;
     if (e == 0)
         r->stored = now;
+}
+
+bool auth_ring_began_open(const struct auth_ring *r)
+{
+    return r && r->first == ACCESS_OPEN;
+}
+
+bool auth_ring_is_local_member(const struct auth_ring *r, const gid_t *groups, size_t count)
+{
+    for (size_t i = 0; r && r->local_group.kind == GROUP_BY_ID && i < count; i++)
+        if (groups[i] == r->local_group.id)
+            return true;
+    return r && r->local_group.kind == GROUP_EVERYBODY;
 }
 
 /* ---- keys ---- */

@@ -25,16 +25,23 @@
 struct auth_ring; /* opaque */
 struct ssl_st;
 
+/* A set of this host's accounts. */
+struct auth_group {
+    enum { GROUP_EMPTY, GROUP_BY_ID, GROUP_EVERYBODY } kind;
+    gid_t id;
+};
+
 struct auth_ring_options {
-    const struct config *config; /* supplies the section "cluster"; NULL: all defaults */
-    const char *config_path;     /* the configuration file; NULL: the path of the installed one */
-    const char *key, *key_file;  /* the key, or the key file, that a client's options name; may be NULL */
-    const char *local_dir;       /* the directory of a `cv local up` cluster, whose key is tried too; may be NULL */
-    const char *data_dir;        /* the daemon's data directory; NULL: this program is a client */
+    const struct config *config;   /* supplies the section "cluster"; NULL: all defaults */
+    const char *config_path;       /* the configuration file; NULL: the path of the installed one */
+    const char *key, *key_file;    /* the key, or the key file, that a client's options name; may be NULL */
+    const char *local_dir;         /* the directory of a `cv local up` cluster, whose key is tried too; may be NULL */
+    const char *data_dir;          /* the daemon's data directory; NULL: this program is a client */
+    struct auth_group local_group; /* a daemon's cluster.local_group */
 };
 
 /* Creates a ring and reads its files. Errors, logged: -CV_KEY_BAD a key that was named, or a daemon's, cannot be
- * read; -CV_TLS_FAILED; -ENOMEM. */
+ * read; -CV_NO_CLUSTER_KEY a new daemon of a closed cluster has none; -CV_TLS_FAILED; -ENOMEM. */
 int auth_ring_new(const struct auth_ring_options *o, struct auth_ring **ret);
 struct auth_ring *auth_ring_free(struct auth_ring *r);
 DEFINE_CLEANUP(struct auth_ring *, auth_ring_free)
@@ -63,6 +70,11 @@ void auth_ring_obey(struct auth_ring *r, enum access_mode mode);
 /* Sets the data directory in which a daemon stores its access mode. Call it on the thread that calls
  * auth_ring_obey(). */
 void auth_ring_move(struct auth_ring *r, const char *data_dir);
+
+/* Returns whether this daemon was formatted with --open. */
+bool auth_ring_began_open(const struct auth_ring *r);
+/* Returns whether an account with these groups is in cluster.local_group. */
+bool auth_ring_is_local_member(const struct auth_ring *r, const gid_t *groups, size_t count);
 
 bool auth_ring_has_key(struct auth_ring *r);
 /* Returns the file from which a daemon has its cluster key, or NULL. */

@@ -281,16 +281,22 @@ char **daemon_arguments(const struct daemon *d)
     return d->arguments;
 }
 
-int daemon_format_arguments(int count, char **arguments, const char **ret_cluster, const char **ret_dir)
+int daemon_format_arguments(int count, char **arguments, const char **ret_cluster, const char **ret_dir, bool *ret_open)
 {
-    static const struct option names[] = {
-        {"cluster", required_argument, NULL, 'C'}, {"dir", required_argument, NULL, 'd'}, {0}};
+    static const struct option names[] = {{"cluster", required_argument, NULL, 'C'},
+                                          {"dir", required_argument, NULL, 'd'},
+                                          {"open", no_argument, NULL, 'o'},
+                                          {0}};
     *ret_cluster = NULL;
+    *ret_open = false;
     optind = 0; /* restart getopt, which daemon_new() has used */
     for (int c; (c = getopt_long(count, arguments, "d:", names, NULL)) != -1;) {
         if (c == '?')
             return -EINVAL;
-        *(c == 'd' ? ret_dir : ret_cluster) = optarg;
+        if (c == 'o')
+            *ret_open = true;
+        else
+            *(c == 'd' ? ret_dir : ret_cluster) = optarg;
     }
     if (strcmp(arguments[0], *ret_cluster ? "format" : "whose") != 0 || arguments[optind])
         return -EINVAL;

@@ -84,9 +84,10 @@ void daemon_options_first(int argc, char **argv);
 char **daemon_arguments(const struct daemon *d);
 
 /* Parses the `count` arguments from daemon_arguments() for a daemon that formats its directory: "format --cluster ID
- * [--dir DIR]", or "whose [--dir DIR]", which sets *ret_cluster to NULL. Without --dir, *ret_dir is unchanged. Errors:
+ * [--dir DIR] [--open]", or "whose [--dir DIR]", which sets *ret_cluster to NULL. Without --dir, *ret_dir is unchanged. Errors:
  * -EINVAL the arguments are something else (getopt may have printed a message). */
-int daemon_format_arguments(int count, char **arguments, const char **ret_cluster, const char **ret_dir);
+int daemon_format_arguments(int count, char **arguments, const char **ret_cluster, const char **ret_dir,
+                            bool *ret_open);
 
 /* Returns the configuration in effect, valid until daemon_free(). Only the fields of dynamic options ever change. */
 const struct config *daemon_config(const struct daemon *d);

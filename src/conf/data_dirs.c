@@ -5,9 +5,11 @@
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/error.h"
+#include "base/file.h"
 #include "conf/program.h"
 
 enum { WHOSE_NOBODYS = 4 }; /* exit status of "whose": nothing is formatted there */
@@ -70,6 +72,14 @@ int data_dir_is_empty(const char *path)
     }
     closedir(d);
     return empty;
+}
+
+int data_dir_set_first_access(const char *path, bool open)
+{
+    const char *line = open || secure_getenv("CV_TEST_OPEN") ? "open\n" : "closed\n";
+    const struct file_content content = {
+        .p = line, .n = strlen(line), .mode = 0644, .ignore_umask = true, .shared_dir = true};
+    return file_replace_in(path, DATA_DIR_FIRST_ACCESS, &content);
 }
 
 int data_dir_cluster(const struct data_dir *d, struct uuid *ret)

@@ -26,6 +26,13 @@ struct data_dir {
 #define DATA_DIRS_HINT                                                                                                 \
     ". A host serves one cluster: give the id of that one, or move its data away first. Nothing was changed"
 
+/* A file with the access mode, "closed" or "open", in which a daemon runs until it has heard the leader's. */
+#define DATA_DIR_FIRST_ACCESS "first-access"
+
+/* Writes DATA_DIR_FIRST_ACCESS into a directory that was just formatted. With CV_TEST_OPEN in the environment it says
+ * "open", so that tests can start daemons without keys. Errors: errno. */
+[[nodiscard]] int data_dir_set_first_access(const char *path, bool open);
+
 /* Finds all data directories, in the order in which the programs start. Errors: -ENAMETOOLONG. */
 int data_dirs_find(const struct config *c, struct data_dir ret[DATA_DIRS]);
 

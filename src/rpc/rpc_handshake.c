@@ -4,6 +4,7 @@
 
 #include <assert.h>
 #include <fcntl.h>
+#include <limits.h>
 
 #include "auth/auth_refusal.h"
 #include "base/bytes.h"
@@ -126,6 +127,7 @@ static void take_key(struct handshake *h)
     p->proof = cluster ? AUTH_BY_CLUSTER_KEY : AUTH_BY_CLIENT_KEY;
     p->role = cluster ? AUTH_DAEMON : AUTH_NOBODY;
     p->holder = auth_id_holder(text_of(h->key.id));
+    p->outsider = false;
 }
 
 /* Returns whether an established connection would still be admitted with the current keys and security mode. */
@@ -138,8 +140,9 @@ static bool is_still_allowed(struct handshake *h)
         return false;
     if (!h->accepts)
         return true;
+    const bool owner_decides = h->o.admit && (again.proof == AUTH_BY_CLIENT_KEY || again.outsider);
     return (h->principal.encrypted ? chooses_tls(h) : !needs_tls(h)) &&
-           (again.proof != AUTH_BY_CLIENT_KEY || h->o.admit(&again, h->o.user) == 0);
+           (!owner_decides || h->o.admit(&again, h->o.user) == 0);
 }
 
 static void on_watch(struct loop_timer *timer)
@@ -157,7 +160,7 @@ static void finish(struct handshake *h, const struct rpc_frame *f)
     h->step = DONE;
     auth_key_wipe(&h->key);
     bool only_pings = h->accepts && !has_proved(h) && h->principal.role == AUTH_NOBODY;
-    if (h->o.ring && !only_pings && (h->by_tcp || h->principal.knows_keys))
+    if (h->o.ring && !only_pings && (h->by_tcp || h->principal.knows_keys || h->principal.outsider))
         loop_timer_start(h->loop, &h->watch, clock_ns() + WATCH_MS * NS_PER_MS);
     rpc_conn_pass(h->conn, f);
     buf_fini(&h->transcript);
@@ -219,7 +222,15 @@ static void refuse_older(struct handshake *h)
     rpc_conn_finish(h->conn, -CV_AUTH_FAILED);
 }
 
-/* Admits a peer without a key if the kernel identifies it, or the cluster is open. */
+static bool is_in_local_group(const struct handshake *h, gid_t primary)
+{
+    gid_t *groups cleanup(freep) = malloc(NGROUPS_MAX * sizeof(*groups));
+    const int count = groups ? rpc_conn_groups(h->conn, groups, NGROUPS_MAX) : 0;
+    return auth_ring_is_local_member(h->o.ring, &primary, 1) ||
+           auth_ring_is_local_member(h->o.ring, groups, (size_t)max(count, 0));
+}
+
+/* Admits a peer without a key if the kernel identifies it, or the cluster is open. The owner decides on outsiders. */
 static int admit_without_key(struct handshake *h)
 {
     struct auth_principal *p = &h->principal;
@@ -238,7 +249,8 @@ static int admit_without_key(struct handshake *h)
     p->holder = ours ? HOLDER_CLUSTER : HOLDER_USER(who.uid);
     p->uid = who.uid;
     p->gid = who.gid;
-    return 0;
+    p->outsider = !ours && !is_in_local_group(h, who.gid);
+    return p->outsider && h->o.admit ? h->o.admit(p, h->o.user) : 0;
 }
 
 static int challenge(struct handshake *h)
@@ -320,6 +332,8 @@ static int on_greeting(struct handshake *h, const struct rpc_frame *f)
         return challenge_or_queue(h);
     if (admit_without_key(h) == 0)
         finish(h, f);
+    else if (h->principal.knows_keys)
+        return challenge(h); /* the verdict carries the refusal */
     else
         refuse_older(h);
     return 0;
@@ -428,6 +442,8 @@ static int on_verdict(struct handshake *h, const struct rpc_frame *f)
 {
     struct msg_auth_verdict m;
     int r = decode(f, MSG_auth_verdict, &m);
+    if (r == 0 && m.error == CV_KEY_NEEDED && !h->by_tcp)
+        return -CV_NOT_ADMITTED;
     if (r < 0 || m.error)
         return r == 0 && m.error <= INT16_MAX ? -(int)m.error : -CV_BAD_MESSAGE;
     h->step = AWAIT_RESPONSE;

@@ -52,8 +52,8 @@ struct rpc_accept {
     struct auth_ring *ring;
     uint16_t greeting;  /* MSG_hello or MSG_peer_hello */
     const char *socket; /* the daemon's unix socket, or NULL; borrowed */
-    /* Called for a genuine client key, to fill in its rights or refuse it. Called again each second. NULL: client keys
-     * are refused. */
+    /* Called for a genuine client key, to fill in its rights or refuse it. Also called for an outsider, whom
+     * -CV_KEY_NEEDED refuses. Called again each second. NULL: client keys are refused. */
     int (*admit)(struct auth_principal *p, void *user);
     void *user;
     bool serves_content;               /* a worker: TLS only if the mode or the client asks for it */

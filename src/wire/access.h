@@ -16,6 +16,10 @@ enum access_mode {
 };
 #define ACCESS_KEY "mode"
 
+/* From this feature level on, a closed cluster refuses outsiders: local accounts without a key that are not in
+ * cluster.local_group. */
+#define ACCESS_LEVEL_OUTSIDERS 15
+
 enum auth_role {
     AUTH_NOBODY = 0,
     AUTH_READ_ONLY = 1,

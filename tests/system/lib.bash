@@ -36,6 +36,8 @@ PATH=$CV_BIN:$BATS_RUN_TMPDIR/bin:$PATH
 unset CURVINE_CONFIG CURVINE_CONF_FILE CURVINE_MASTERS CURVINE_KEY CURVINE_KEY_FILE NO_COLOR NOTIFY_SOCKET JOURNAL_STREAM "${!AWS_@}"
 unset "${!AZURE_@}" "${!GOOGLE_@}" "${!GCE_@}" "${!OSS_@}" "${!ALIBABA_@}" "${!IDENTITY_@}" "${!KRB5@}"
 export LC_ALL=C.UTF-8 CURVINE_LOCAL=${BATS_RUN_TMPDIR:?}/no-cluster
+# Daemons that a test formats by hand start without a key. A test of the real default unsets this.
+export CV_TEST_OPEN=1
 # Nor their keys; and no test asks the instance it may run on for its own.
 export AWS_SHARED_CREDENTIALS_FILE=/dev/null AWS_CONFIG_FILE=/dev/null AWS_EC2_METADATA_DISABLED=true CLOUDSDK_CONFIG=/nonexistent
 

@@ -383,7 +383,8 @@ static void send_question(struct loop_job *job)
                                      .client_session = g->session,
                                      .inodes = {q->inodes, q->bytes},
                                      .job = q->job,
-                                     .wants_span = q->wants_span};
+                                     .wants_span = q->wants_span,
+                                     .outsider = g->who.outsider};
     worker_master_call(g->o.master, &q->call, MSG_capability, msg_capability_desc(), &m,
                        clock_ns() + REQUEST_MS * NS_PER_MS);
 }

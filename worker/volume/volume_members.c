@@ -26,7 +26,8 @@
     " is damaged. Restore that file, or give the worker up: cv node remove HOST, then format a new directory"
 
 /* The worker's own files, besides the list of exports. It keeps them in one volume, the home. */
-static const char *const own_files[] = {"incarnation", "settings", "access", "scrub", "host", "clone"};
+static const char *const own_files[] = {"incarnation", "settings", "access", DATA_DIR_FIRST_ACCESS,
+                                        "scrub",       "host",     "clone"};
 
 /* ---- checking ---- */
 

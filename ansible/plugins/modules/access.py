@@ -59,6 +59,7 @@ def client_key(host: Host) -> dict:
 
 def set_mode(host: Host, mode: str) -> dict:
     changed = bool(mode) and host.installed('cv') and host.cv('cluster', 'status').get('access', 'open') != mode
+    changed = changed or (mode == 'open' and host.installed('cv') and any(p['code'] == 'OPEN_TO_NETWORK' for p in host.cv('health')))
     if changed and not host.check_mode:
         host.cv('auth', *{'open': ['open'], 'closed': ['close', '--no-tls'], 'tls': ['close', '--tls']}[mode])
     return {'changed': changed, 'content': ''}

@@ -6,7 +6,7 @@ import pathlib
 import shutil
 
 from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.curvine.cluster.plugins.module_utils.host import SERVICES, USER, Failed, Host, run_module
+from ansible_collections.curvine.cluster.plugins.module_utils.host import CLUSTER_KEY, SERVICES, USER, Failed, Host, run_module
 
 DOCUMENTATION = '''
 module: data
@@ -19,6 +19,7 @@ options:
   service: {description: Whose directory., type: str, required: true, choices: [journal, master, worker]}
   state: {description: C(absent) also stops and disables the service., type: str, default: formatted, choices: [formatted, absent]}
   cluster: {description: The id of the cluster., type: str}
+  may_be_open: {description: Whether the service starts although this host has no cluster key., type: bool, default: false}
 '''
 
 
@@ -34,12 +35,17 @@ def prepare_dirs(paths: list[str]) -> None:
         shutil.chown(path, USER, USER)
 
 
-def format_dirs(host: Host, service: str, cluster: str) -> None:
+def open_flag(host: Host, service: str, may_be_open: bool) -> list[str]:
+    """Programs of 0.7 do not know --open, and need none."""
+    return ['--open'] if may_be_open and not os.path.exists(CLUSTER_KEY) and '--open' in host.run(f'cv-{service}', '--help') else []
+
+
+def format_dirs(host: Host, service: str, cluster: str, may_be_open: bool) -> None:
     intent = host.intent() if service == 'journal' else {'command': ['format']}
     if not intent:
         raise Failed('this journal is neither a founder nor a new member: run curvine.cluster.site')
     prepare_dirs(unprepared_dirs(host, service))
-    host.run('runuser', '-u', USER, '--', f'cv-{service}', *intent['command'], '--cluster', cluster)
+    host.run('runuser', '-u', USER, '--', f'cv-{service}', *intent['command'], '--cluster', cluster, *open_flag(host, service, may_be_open))
 
 
 def delete_dirs(host: Host, service: str) -> None:
@@ -52,7 +58,7 @@ def delete_dirs(host: Host, service: str) -> None:
                 shutil.rmtree(entry.path)
 
 
-def ensure(host: Host, service: str, state: str, cluster: str) -> dict:
+def ensure(host: Host, service: str, state: str, cluster: str, may_be_open: bool) -> dict:
     found = host.cluster_of(service)
     if found and cluster and found != cluster:
         raise Failed(f'cv-{service} has data of cluster {found}, not of {cluster}')
@@ -64,7 +70,7 @@ def ensure(host: Host, service: str, state: str, cluster: str) -> dict:
     if changed and found:
         delete_dirs(host, service)
     elif changed:
-        format_dirs(host, service, cluster)
+        format_dirs(host, service, cluster, may_be_open)
     if service == 'journal' and host.intent().get('founds'):
         host.set_intent({})  # before its first start: a founder that lost its disk must not vote again under the same id
     return {'changed': changed or bool(added)}
@@ -75,4 +81,5 @@ if __name__ == '__main__':
         'service': {'required': True, 'choices': SERVICES},
         'state': {'default': 'formatted', 'choices': ['formatted', 'absent']},
         'cluster': {},
+        'may_be_open': {'type': 'bool', 'default': False},
     }, required_if=[('state', 'formatted', ['cluster'])], supports_check_mode=True), ensure)

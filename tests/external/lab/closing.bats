@@ -88,11 +88,12 @@ stop_load() { # MOUNT
         install $host
     done
     for host in a b c; do lab_run $host systemctl restart --no-block cv-journal cv-master cv-worker; done
-    lab_until 90 lab_run a cv cluster status
+    lab_until 90 lab_sh a 'cv health | grep OPEN_TO_NETWORK'
     lab_packages client
     install client
     lab_until 60 lab_run a cv upgrade finish
-    lab_run a cv cluster status | grep 'no key is needed'
+    run -3 lab_run a cv cluster status
+    [[ $output == *'no key is needed'* ]]
     start_load new
 }
 

@@ -52,11 +52,11 @@ load_goes_on() {
             [ $host = main ] && echo worker, || echo journal,master,)||")" > /dev/null
         lab_sh $host 'cat > /etc/curvine/curvine.yaml' <<< '{cluster: {masters: ["main:8995"]}, master: {replicas: 2}}'
     done
-    id=$(cv cluster init --peers main:8996 | awk '$1 == "cluster" { print $2 }')
+    id=$(cv cluster init --open --peers main:8996 | awk '$1 == "cluster" { print $2 }')
     lab_type main "$(lab_doc 'More hosts' 5 's| cv-worker||')"
     insert_disk
     for host in a b c; do
-        lab_run $host cv cluster init --cluster-id "$id"
+        lab_run $host cv cluster init --open --cluster-id "$id"
         lab_type $host "$(lab_doc 'More hosts' 5 's| cv-journal cv-master||')"
     done
     lab_until 60 eval '[ "$(cv node list | grep -c "^worker.* up ")" = 3 ]'

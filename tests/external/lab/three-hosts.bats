@@ -33,12 +33,11 @@ is_another() {
     for host in a b c client; do
         lab_sh $host 'cat > /etc/curvine/curvine.yaml; cv config check' <<< "$(lab_doc 'More hosts' 3)" || { cat "$BATS_TEST_TMPDIR/$host"; return 1; }
     done
-    lab_run a cv auth init --closed
-    for host in b c; do lab_run a cat /etc/curvine/cluster.key | lab_sh $host 'umask 077; cat > /etc/curvine/cluster.key'; done
     # "a# COMMAND", as it stands; the first one prints the id.
     while IFS= read -r line; do
         echo "$line"
         host=${line%%#*} command=${line#*# }
+        [ "$host" = a ] || lab_run a cat /etc/curvine/cluster.key < /dev/null | lab_sh "$host" 'umask 077; cat > /etc/curvine/cluster.key'
         run -0 lab_run "$host" bash -euc "${command/ID/${id:-}}" < /dev/null
         echo "$output"
         [ -n "${id:-}" ] || id=$(awk '$1 == "cluster" { print $2 }' <<< "$output")

@@ -45,3 +45,14 @@ load ../../compat/cluster
     done
     c fsck
 }
+
+@test "level 15: each data directory says whether its daemon starts without a key" { # tests/compat/make-level15
+    needs_root "its files are root's"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level15.tar.xz"
+    config
+    run -2 timeout 20 cv-worker --config curvine.yaml
+    has "a new cluster is closed"
+    cp master/first-access worker
+    up
+    [ "$(level) $(c fs cat :/file)" = "15 fifteen" ]
+}

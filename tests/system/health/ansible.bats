@@ -21,7 +21,7 @@ for code, state in re.findall(r"^HEALTH\((\w+), (\w+)", open(sys.argv[2]).read()
     except gate.Failed:
         print(code, "stops")
 END
-    for code in LINK_TROUBLE LISTING_SLOW; do has "$code passes"; done
+    for code in LINK_TROUBLE LISTING_SLOW OPEN_TO_NETWORK; do has "$code passes"; done
     for code in {MASTER,JOURNAL}_DISK_SLOW WORKER_{FAILING,SLOW,NO_BUCKET} BUCKET_READS_FAIL; do has "$code stops"; done
 }
 

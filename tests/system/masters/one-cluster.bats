@@ -66,7 +66,7 @@ config() {
     has "cv-worker   $PWD/worker: files that it did not make"
     rm worker/notes
     mkdir worker/lost+found
-    run -0 on_host "cv --config curvine.yaml cluster init; cat /var/lib/curvine/cluster-id"
+    run -0 on_host "cv --config curvine.yaml cluster init --open; cat /var/lib/curvine/cluster-id"
     has "cluster $A"
     [ "$(cv-worker --config curvine.yaml whose)" = $A ]
 }

@@ -29,7 +29,7 @@ curvine_mounts: []
 curvine_gateway_listen: 127.0.0.1:9900
 curvine_samba: ""
 curvine_timeout: 600
-curvine_health_ignore: [OVER_BUDGET, DATA_LOST, WRITE_CONFLICT, UNSAVED_PAUSED, GATEWAY_DOWN, BACKUP_OVERDUE, DRILL_FAILED, LINK_TROUBLE]
+curvine_health_ignore: [OVER_BUDGET, DATA_LOST, WRITE_CONFLICT, UNSAVED_PAUSED, GATEWAY_DOWN, BACKUP_OVERDUE, DRILL_FAILED, LINK_TROUBLE, OPEN_TO_NETWORK]
 curvine_upgrade_finish: false
 curvine_upgrade_remount: false
 curvine_lose_data: false

@@ -4,6 +4,7 @@
   curvine.cluster.data:
     service: "{{ curvine_service }}"
     cluster: "{{ curvine_cluster.id }}"
+    may_be_open: "{{ curvine_access == 'open' or not curvine_cluster.founds }}"
 
 - name: Open the sandbox for a data directory elsewhere
   when: _curvine_dirs[curvine_service] != ['/var/lib/curvine/' ~ curvine_service] or (curvine_service == 'journal' and _curvine_snapshots_elsewhere)
