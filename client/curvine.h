@@ -70,6 +70,13 @@ enum curvine_feature {
      * loses the changes of its last 50 ms; curvine_sync(), curvine_fsync() and curvine_close() wait for them.
      * Includes CURVINE_CACHE_NAMES. */
     CURVINE_OWN_DIRECTORIES = 4,
+    /* A path that lies below a Curvine mount of this host means that file (curvine_mount_path()). ":/x" and "cv:///x"
+     * are always paths of the namespace. Errors: -CV_WHICH_FILE the namespace has that name too, or the mount is of
+     * another cluster. */
+    CURVINE_MOUNT_PATHS = 8,
+    /* If the cluster has attachments, a request with CURVINE_PARENTS makes no top-level directory, but fails with
+     * -CV_NEW_TOP. So a mistyped path cannot save data where no bucket gets it. */
+    CURVINE_GUARD_TOP = 16,
 };
 
 /* Open a session. Waits up to timeout_ms for the leading master. Close with curvine_close(). options may be NULL.
@@ -92,7 +99,9 @@ static inline int curvine_open_now(const struct curvine_options *options, struct
 /* End the session and free everything. No request may be in flight. NULL is fine. */
 void curvine_close(struct curvine *cv);
 
-/* Text for a code, and the errno an application should see (positive). Static or thread-local storage. */
+/* Text for a code, and the errno an application should see (positive). Static or thread-local storage.
+ * For -CV_WHICH_FILE and -CV_NEW_TOP it names the paths of the last such request that this thread has seen end. That
+ * text is also the request's data. */
 const char *curvine_strerror(int code);
 int curvine_errno(int code);
 
@@ -246,7 +255,8 @@ enum curvine_condition {
 
 /* Paths are absolute in the namespace ("/data/x") and may contain ".", ".." and repeated '/'. Symlinks within a path are
  * followed (at most 40: -ELOOP), one at its end only with CURVINE_FOLLOW. OPEN, CREATE and GET follow that one, too, unless
- * their flags have O_NOFOLLOW. ":/data/x" and "cv:///data/x" mean "/data/x", except in a symlink's target. */
+ * their flags have O_NOFOLLOW. ":/data/x", "cv://data/x" and "cv:///data/x" mean "/data/x", except in a symlink's
+ * target. */
 enum curvine_path_flag {
     CURVINE_FOLLOW = 1,
     CURVINE_NO_SYMLINKS = 2, /* fail with -ELOOP instead of following a symlink */
@@ -472,6 +482,10 @@ int curvine_hosts(struct curvine_file *file, uint64_t offset, uint64_t n,
 
 /* These act as this process's user. flags: CURVINE_FOLLOW, CURVINE_NO_SYMLINKS. For another caller, extended
  * attributes, access, statfs and mknod, give curvine_run() a request with a path. */
+
+/* If an absolute path of this host lies at or below a Curvine mount, write its path in the namespace to out, and return 1;
+ * otherwise 0. It looks only at the table of mounts, so it follows no symlink and never waits. Errors: -ENAMETOOLONG. */
+int curvine_mount_path(const char *path, char *out, size_t size);
 
 /* Find an inode; attr may be NULL. */
 int curvine_resolve(struct curvine *cv, const char *path, int flags, uint64_t *ret_inode,

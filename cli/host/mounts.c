@@ -19,72 +19,6 @@
 #include "base/printable.h"
 #include "cli/host/process.h"
 
-#define TYPE "fuse.curvine"
-
-/* Decodes the kernel's octal escapes, such as \040, in place. */
-static char *unescape(char *s)
-{
-    char *to = s;
-    for (const char *p = s; *p;)
-        if (p[0] == '\\' && isdigit((unsigned char)p[1]) && isdigit((unsigned char)p[2]) &&
-            isdigit((unsigned char)p[3])) {
-            *to++ = (char)((p[1] - '0') * 64 + (p[2] - '0') * 8 + (p[3] - '0'));
-            p += 4;
-        } else {
-            *to++ = *p++;
-        }
-    *to = '\0';
-    return s;
-}
-
-/* Parses a line such as "36 35 0:50 / /mnt/d rw,nosuid shared:7 - fuse.curvine curvine:/data rw,user_id=0". */
-static bool parse(char *line, struct host_mount *m)
-{
-    char *tail = strstr(line, " - ");
-    char *save, *field[6] = {0}, *behind[3] = {0};
-    if (!tail)
-        return false;
-    *tail = '\0';
-    unsigned n = 0;
-    for (char *p = strtok_r(line, " ", &save); p && n < 6; p = strtok_r(NULL, " ", &save))
-        field[n++] = p;
-    unsigned k = 0;
-    for (char *p = strtok_r(tail + 3, " \n", &save); p && k < 3; p = strtok_r(NULL, " \n", &save))
-        behind[k++] = p;
-    if (n < 6 || k < 2)
-        return false;
-    const char *minor = strchr(field[2], ':');
-    m->minor = minor ? (unsigned)strtoul(minor + 1, NULL, 10) : 0;
-    snprintf(m->point, sizeof(m->point), "%s", unescape(field[4]));
-    snprintf(m->options, sizeof(m->options), "%s", field[5]);
-    snprintf(m->type, sizeof(m->type), "%s", behind[0]);
-    snprintf(m->source, sizeof(m->source), "%s", unescape(behind[1]));
-    m->ours = strcmp(m->type, TYPE) == 0;
-    return true;
-}
-
-static int each_in(const char *mountinfo, int (*each)(const struct host_mount *m, void *arg), void *arg)
-{
-    FILE *f = fopen(mountinfo, "re");
-    char *line = NULL;
-    size_t capacity = 0;
-    struct host_mount m;
-    int r = 0;
-    if (!f)
-        return -errno;
-    while (r == 0 && getline(&line, &capacity, f) > 0)
-        if (parse(line, &m))
-            r = each(&m, arg);
-    free(line);
-    fclose(f);
-    return r;
-}
-
-int mounts_each(int (*each)(const struct host_mount *m, void *arg), void *arg)
-{
-    return each_in("/proc/self/mountinfo", each, arg);
-}
-
 struct wanted {
     const char *point;
     struct host_mount *ret;
@@ -144,7 +78,7 @@ static bool has_another_mount(pid_t pid, const char *point)
     char mountinfo[64];
     struct host_mount theirs = {0}, here = {0};
     snprintf(mountinfo, sizeof(mountinfo), "/proc/%d/mountinfo", (int)pid);
-    (void)each_in(mountinfo, is_wanted, &(struct wanted){point, &theirs, false});
+    (void)mounts_each_in(mountinfo, is_wanted, &(struct wanted){point, &theirs, false});
     return theirs.ours && (mounts_find(point, &here) < 0 || !here.ours || here.minor != theirs.minor);
 }
 
@@ -360,7 +294,7 @@ pid_t mounts_elsewhere(const struct host_mount *m)
         snprintf(path, sizeof(path), "/proc/%.20s/mountinfo", e->d_name);
         FILE *f = isdigit((unsigned char)e->d_name[0]) ? fopen(path, "re") : NULL;
         while (f && !found && getline(&line, &capacity, f) > 0)
-            if (strstr(line, device) && strstr(line, " " TYPE " "))
+            if (strstr(line, device) && strstr(line, " " MOUNT_TYPE " "))
                 found = (pid_t)strtol(e->d_name, NULL, 10);
         free(line);
         if (f)

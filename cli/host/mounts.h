@@ -8,20 +8,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "base/mount_table.h"
 #include "base/text.h"
-
-struct host_mount {
-    char point[4096];
-    char type[64];     /* the type of the file system, such as "fuse.curvine" or "ext4" */
-    char source[1024]; /* what is mounted, such as "curvine:/data" or "/dev/sda1" */
-    char options[256];
-    unsigned minor; /* the minor device number, which names the connection below /sys/fs/fuse/connections */
-    bool ours;
-};
-
-/* Calls each() for every mount in the kernel's order, in which an upper mount comes later. A non-zero result ends the
- * loop and is returned. Errors: errno. */
-int mounts_each(int (*each)(const struct host_mount *m, void *arg), void *arg);
 
 /* Finds the uppermost mount at exactly this path (absolute, without a final '/'). Errors: -ENOENT if it is not a mount
  * point. */

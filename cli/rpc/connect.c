@@ -141,8 +141,8 @@ int cli_path(struct cli *cli, const char *argument, const char **ret)
         return CLI_OK;
     }
     if (rest)
-        return cli_usage(cli, "'%s' needs three slashes: cv:///%s is the path :/%s; --cluster names other masters",
-                         argument, rest, rest);
+        return cli_usage(cli, "'%s' names a host, but cv://a/b is the path :/a/b; --cluster names other masters",
+                         argument);
     if (argument[0] == '/')
         return cli_usage(cli, "'%s' is a local path; paths of the namespace begin with a colon: ':%s'", argument,
                          argument);
@@ -163,44 +163,23 @@ int cli_connect_paths(struct cli *cli, char **argv, char ***ret_paths, struct cu
     return cli_connect(cli, ret);
 }
 
-struct below {
-    const char *path; /* an absolute path */
-    char *out;
-    size_t size, longest;
-    int r;
-};
-
-static int if_below(const struct host_mount *m, void *arg)
+static bool is_in_mount(const char *absolute, struct mounted_path *ret)
 {
-    struct below *b = arg;
-    size_t n = strlen(m->point);
-    char top[4096];
-    if (!m->ours || n < b->longest || strncmp(b->path, m->point, n) != 0 || (b->path[n] && b->path[n] != '/'))
-        return 0;
-    mounts_server(m->point, top, NULL, sizeof(top));
-    if (!top[0])
-        return 0;
-    b->longest = n;
-    b->r = snprintf(b->out, b->size, "%s%s", strcmp(top, ":/") ? top + 1 : "", b->path[n] ? b->path + n : "/") <
-                   (int)b->size
-               ? 0
-               : -ENAMETOOLONG;
-    return 0;
+    struct mount_table t cleanup(mount_table_fini) = {0};
+    return mount_table_load(&t) == 0 && mount_table_find(&t, absolute, ret) > 0;
 }
 
 bool cli_begins_in_mount(const char *missing)
 {
-    char start[PATH_MAX], path[PATH_MAX], out[PATH_MAX];
-    struct below b = {.path = path, .out = out, .size = sizeof(out), .r = -ENOENT};
+    char start[PATH_MAX], path[PATH_MAX];
+    struct mounted_path mounted;
     int r = -ENOENT;
     snprintf(start, sizeof(start), "%s%s", missing[0] == '/' ? "" : "./", missing);
     for (char *slash; r == -ENOENT && (slash = strrchr(start, '/')) && slash != start;) {
         *slash = '\0';
         r = mounts_absolute(start, path, sizeof(path));
     }
-    if (r == 0)
-        mounts_each(if_below, &b);
-    return b.r == 0;
+    return r == 0 && is_in_mount(path, &mounted);
 }
 
 /* Translates a store's URL to a path of the namespace. The master is queried only once, even for a long list of
@@ -242,13 +221,13 @@ int cli_start_of_path(struct cli *cli, const char *argument, const char *whole, 
     if (r < 0)
         return cli_fail(cli, r, r == -ENOENT && !cli_begins_in_mount(argument) ? CLI_COLON_HINT : NULL, "'%s'",
                         argument);
-    struct below b = {.path = path, .out = out, .size = size, .r = -ENOENT};
-    mounts_each(if_below, &b);
-    return b.r == 0 ? CLI_OK
-                    : cli_usage(cli,
-                                "'%s' is not below a Curvine mount (cv mount lists them); paths of the namespace begin "
-                                "with a colon: ':%s'",
-                                whole, whole[0] == '/' ? whole : "/data");
+    struct mounted_path mounted;
+    if (is_in_mount(path, &mounted) && snprintf(out, size, "%s", mounted.path) < (int)size)
+        return CLI_OK;
+    return cli_usage(cli,
+                     "'%s' is not below a Curvine mount (cv mount lists them); paths of the namespace begin "
+                     "with a colon: ':%s'",
+                     whole, whole[0] == '/' ? whole : "/data");
 }
 
 int cli_any_path(struct cli *cli, const char *argument, char *out, size_t size)

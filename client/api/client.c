@@ -669,7 +669,7 @@ const char *curvine_version(void)
 
 const char *curvine_strerror(int code)
 {
-    return cv_error_text(code);
+    return client_explanation(code) ?: cv_error_text(code);
 }
 
 int curvine_errno(int code)

@@ -11,6 +11,7 @@
  *      client_wait.c       curvine_run()
  *      client_request.c    curvine_submit()                    client_queue.c   completion queues
  *      client_by_path.c    requests by path: client_steps.h    client_walk.c    ".", ".." and symlinks
+ *      client_mount_path.c paths below a mount
  *      client_ticket_fill.c fills the tickets of many files
  *      client_ticket.c     opens without the master            client_small.c   small files in memory
  *      client_delegation.c delegated directories: delegation/delegation.h
@@ -92,6 +93,11 @@ int client_cancel_here(void *request);
 void client_results_copy(struct curvine_request *q);
 void client_queue_put(struct curvine_request *q);
 bool client_queue_is_inherited(const struct curvine_queue *queue);
+
+/* client_queue.c. Some errors come with a text that names paths, as the request's data. client_explanation_keep() copies
+ * that text to this thread, where client_explanation() finds it by its code; NULL: there is none. */
+void client_explanation_keep(struct curvine_request *q);
+const char *client_explanation(int code);
 
 /* client_wait.c: curvine_run() in two steps, so that the caller can do something else in between. */
 struct client_waiter {

@@ -104,6 +104,29 @@ static void start_making(struct path_call *p)
     path_find_parent(p, p->path, p->request->path_flags, &p->last, parent_found);
 }
 
+static void make_last(struct path_call *p)
+{
+    parent_found(p, 0);
+}
+
+static void on_top_looked_up(struct path_call *p, int result)
+{
+    result == -ENOENT ? path_check_top(p, p->last, make_last) : path_end(p, result ?: -EEXIST);
+}
+
+static void mkdir_parent_found(struct path_call *p, int result)
+{
+    if (result < 0 || !path_guards_top(p))
+        return parent_found(p, result);
+    path_step(p, &(struct curvine_request){.op = CURVINE_LOOKUP, .inode = CURVINE_ROOT, .name = p->last},
+              on_top_looked_up);
+}
+
+static void start_mkdir(struct path_call *p)
+{
+    path_find_parent(p, p->path, p->request->path_flags, &p->last, mkdir_parent_found);
+}
+
 static void start_removing(struct path_call *p)
 {
     path_find_parent(p, p->path, 0, &p->last, parent_found);
@@ -414,7 +437,7 @@ static void start_get(struct path_call *p)
 static void (*const starts[CURVINE_OP_COUNT])(struct path_call *p) = {
     [CURVINE_LOOKUP] = start_stat,           [CURVINE_GETATTR] = start_stat,
     [CURVINE_SETATTR] = start_on_inode,      [CURVINE_ACCESS] = start_on_inode,
-    [CURVINE_MKDIR] = start_making,          [CURVINE_MKNOD] = start_making,
+    [CURVINE_MKDIR] = start_mkdir,           [CURVINE_MKNOD] = start_making,
     [CURVINE_SYMLINK] = start_making,        [CURVINE_LINK] = start_with_two,
     [CURVINE_UNLINK] = start_removing,       [CURVINE_RMDIR] = start_removing,
     [CURVINE_RENAME] = start_with_two,       [CURVINE_READLINK] = start_on_inode,
@@ -447,6 +470,8 @@ int path_submit(struct curvine *cv, struct curvine_request *q, bool may_end)
         start_link_copy(p);
     else if (!known || !q->path || (q->file && q->op != CURVINE_PUBLISH))
         path_end(p, -EINVAL);
+    else if (cv->options.features & CURVINE_MOUNT_PATHS && !(q->op == CURVINE_GET && q->flags & CURVINE_FILL_TICKETS))
+        path_leave_mounts(p, starts[q->op]);
     else
         starts[q->op](p);
     return 0;

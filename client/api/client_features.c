@@ -10,7 +10,8 @@
 #include "client/api/client_local_open.h"
 #include "client/api/client_delegation.h"
 
-#define FEATURES (CURVINE_CACHE_NAMES | CURVINE_GATHER_WRITES | CURVINE_OWN_DIRECTORIES)
+#define FEATURES                                                                                                       \
+    (CURVINE_CACHE_NAMES | CURVINE_GATHER_WRITES | CURVINE_OWN_DIRECTORIES | CURVINE_MOUNT_PATHS | CURVINE_GUARD_TOP)
 
 int client_features_init(struct curvine *cv)
 {

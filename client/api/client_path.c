@@ -36,7 +36,7 @@ int curvine_resolve_parent(struct curvine *cv, const char *path, uint64_t *ret_i
     int r = client_path_split(path, &start, &name);
     if (r < 0)
         return r;
-    char *directory cleanup(freep) = strndup(start.p, start.n);
+    char *directory cleanup(freep) = strndup(path, (size_t)(name.p - path)); /* with its prefix */
     r = directory ? curvine_resolve(cv, directory, CURVINE_FOLLOW, ret_inode, NULL) : -ENOMEM;
     if (r == 0)
         *ret_name = name;
@@ -58,7 +58,7 @@ static void drop_final_dots(char *path)
 {
     struct text directory;
     struct curvine_text name;
-    while (client_path_split(path, &directory, &name) == -EINVAL && path[0] == '/')
+    while (client_path_split(path, &directory, &name) == -EINVAL && namespace_path(path)[0] == '/')
         path[strlen(path) - 1] = '\0';
 }
 
@@ -71,7 +71,7 @@ int curvine_mkdirs(struct curvine *cv, const char *path, uint32_t mode)
     if (r != -ENOENT)
         return r;
     struct curvine_request q = {.op = CURVINE_MKDIR, .path_flags = CURVINE_PARENTS, .mode = mode};
-    char *plain cleanup(freep) = strdup(namespace_path(path));
+    char *plain cleanup(freep) = strdup(path);
     if (!plain)
         return -ENOMEM;
     drop_final_dots(plain);

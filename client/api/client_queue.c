@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -45,11 +46,34 @@ static int copy_results(struct curvine_request *q)
     return 0;
 }
 
+static bool is_explained(int result)
+{
+    return result == -CV_WHICH_FILE || result == -CV_NEW_TOP;
+}
+
+static _Thread_local struct {
+    int code;
+    char text[1024];
+} explanation;
+
+void client_explanation_keep(struct curvine_request *q)
+{
+    if (!is_explained(q->result))
+        return;
+    explanation.code = q->data.n ? q->result : 0;
+    snprintf(explanation.text, sizeof(explanation.text), "%.*s", (int)q->data.n, q->data.p ?: "");
+}
+
+const char *client_explanation(int code)
+{
+    return code && abs(code) == -explanation.code ? explanation.text : NULL;
+}
+
 void client_results_copy(struct curvine_request *q)
 {
-    if (q->result == 0)
-        q->result = copy_results(q);
-    if (q->result < 0) {
+    if (q->result == 0 || is_explained(q->result))
+        q->result = copy_results(q) ?: q->result;
+    if (q->result < 0 && !is_explained(q->result)) {
         q->entries = NULL;
         q->entry_count = 0;
         q->data = q->rest = (struct curvine_text){0};
@@ -144,6 +168,8 @@ static int take_ended(struct curvine_queue *queue, struct curvine_request **ret,
     if (count && list_empty(&queue->ended))
         eventfd_read(queue->fd, &was);
     pthread_mutex_unlock(&queue->lock);
+    for (unsigned i = 0; i < count; i++)
+        client_explanation_keep(ret[i]);
     return (int)count;
 }
 

@@ -4,6 +4,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -12,6 +14,7 @@
 #include "base/error.h"
 #include "base/namespace_path.h"
 #include "client/api/client_local_open.h"
+#include "wire/freeze.h"
 #include "wire/objects.h"
 
 /* ---- the call ---- */
@@ -62,7 +65,13 @@ static void on_end(struct loop_job *job)
 {
     struct path_call *p = container_of(job, struct path_call, end_job);
     struct curvine_request *q = p->request;
+    char *why cleanup(freep) = p->why;
+    if (why) {
+        q->data = (struct curvine_text){why, (uint32_t)strlen(why)};
+        client_explanation_keep(q);
+    }
     client_walk_fini(&p->walk);
+    free(p->aliases);
     p->ended = true;
     if (!p->cancelling)
         free(p);
@@ -77,6 +86,17 @@ void path_end(struct path_call *p, int result)
         on_end(&p->end_job);
     else
         loop_post(p->cv->loop, &p->end_job);
+}
+
+void path_refuse(struct path_call *p, int result, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    const int n = vasprintf(&p->why, format, arguments);
+    va_end(arguments);
+    if (n < 0)
+        p->why = NULL;
+    path_end(p, n < 0 ? -ENOMEM : result);
 }
 
 void path_end_as_step(struct path_call *p, int result)
@@ -139,6 +159,66 @@ void path_step_anywhere(struct path_call *p, const struct curvine_request *step,
 {
     take_step(p, step, then, true);
 }
+
+/* ---- new top-level directories ---- */
+
+#define ATTACHMENTS_SHOWN 8
+
+static int take_attachments(struct client_call *call, int result, const struct rpc_frame *f)
+{
+    if (result == 0)
+        call->request->data = (struct curvine_text){(const char *)f->body, f->header.body_len};
+    return result;
+}
+
+static void on_attachments(struct path_call *p, int result)
+{
+    struct msg_attachment_list_response list = {0};
+    struct buf names cleanup(buf_fini) = {0};
+    unsigned count = 0;
+    if (result == 0)
+        result = msg_attachment_list_response_decode(p->step.data.p, p->step.data.n, &list);
+    rec_for_each (attachment, a, &list.attachments)
+        if (result == 0 && count++ < ATTACHMENTS_SHOWN)
+            result = buf_printf(&names, "%s:" TEXT_FMT, count > 1 ? ", " : "", TEXT_ARG(a.path));
+    if (result < 0)
+        return path_end(p, result);
+    if (!count)
+        return p->make_top(p);
+    path_refuse(p, -CV_NEW_TOP,
+                "there is no directory :/" TEXT_FMT ", and no bucket would get what is saved there. "
+                "The attachments are %.*s%s. To save in the cluster alone, first run: cv fs mkdir :/" TEXT_FMT,
+                TEXT_ARG(p->top), (int)names.n, (const char *)names.p,
+                count > ATTACHMENTS_SHOWN ? " and more (cv mount lists them)" : "", TEXT_ARG(p->top));
+}
+
+bool path_guards_top(const struct path_call *p)
+{
+    return p->cv->options.features & CURVINE_GUARD_TOP && p->request->path_flags & CURVINE_PARENTS &&
+           p->attr.inode == CURVINE_ROOT;
+}
+
+void path_check_top(struct path_call *p, struct curvine_text name, void (*make)(struct path_call *p))
+{
+    if (p->cancelled)
+        return path_end(p, -CV_CANCELLED);
+    uint8_t groups[4 * CLIENT_GROUPS_MAX];
+    struct msg_attachment_list m = {.head = client_head_of(&p->caller, groups)};
+    m.head.flags |= OP_KNOWS_FROZEN;
+    p->top = (struct text){name.p, name.n};
+    p->make_top = make;
+    p->step = (struct curvine_request){.timeout_ms = p->request->timeout_ms, .done = on_step};
+    p->then = on_attachments;
+    p->stepping = true;
+    struct client_call *call = client_call_init(p->cv, &p->step, NULL);
+    client_request_begin(&p->step);
+    call->lead.type = MSG_attachment_list;
+    call->on_response = take_attachments;
+    call->result = msg_attachment_list_encode(&m, &call->lead.body);
+    loop_post(p->cv->loop, &call->job);
+}
+
+/* ---- cancelling ---- */
 
 static void on_cancel(struct loop_job *job)
 {
@@ -254,6 +334,14 @@ static void on_query_done(struct path_call *p, int result)
     result < 0 ? p->found(p, result) : on_lookup(p, 0);
 }
 
+static void make_missing(struct path_call *p)
+{
+    struct curvine_request make = request_for_next_name(p, CURVINE_MKDIR);
+    make.mode = p->request->op == CURVINE_MKDIR ? p->request->mode : 0777;
+    make.umask = p->request->umask;
+    path_step(p, &make, on_made);
+}
+
 static void on_missing(struct path_call *p)
 {
     if (must_query_store(p) && p->attr.inode &&
@@ -264,10 +352,9 @@ static void on_missing(struct path_call *p)
     }
     if (!(p->walk.flags & CURVINE_PARENTS) || !p->attr.inode || !client_walk_is_given(&p->walk, unwalked(p)))
         return p->found(p, -ENOENT);
-    struct curvine_request make = request_for_next_name(p, CURVINE_MKDIR);
-    make.mode = p->request->op == CURVINE_MKDIR ? p->request->mode : 0777;
-    make.umask = p->request->umask;
-    path_step(p, &make, on_made);
+    if (path_guards_top(p))
+        return path_check_top(p, request_for_next_name(p, CURVINE_MKDIR).name, make_missing);
+    make_missing(p);
 }
 
 static void on_lookup(struct path_call *p, int result)

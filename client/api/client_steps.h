@@ -52,6 +52,10 @@ struct path_call {
     struct link_copy *copy;
     path_then *placed; /* runs when path_find_place() has ended */
     char first_byte;
+    struct path_aliases *aliases;          /* what the paths mean, if one lies below a mount; freed with the call */
+    struct text top;                       /* the name that path_check_top() checks */
+    void (*make_top)(struct path_call *p); /* runs if that name may be made */
+    char *why;                             /* the text of path_refuse() */
 
     struct loop_job end_job, cancel_job;
     bool ends_anywhere; /* done() is the library's own, so it may run on any thread */
@@ -79,8 +83,19 @@ void path_find_parent(struct path_call *p, const char *path, uint64_t flags, str
 void path_find_place(struct path_call *p, path_then *found);
 
 void path_end(struct path_call *p, int result);
+/* Ends the call with an error that has a text (client_explanation()). */
+void path_refuse(struct path_call *p, int result, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Ends the call with the results of the step that has just ended. */
 void path_end_as_step(struct path_call *p, int result);
+
+/* CURVINE_GUARD_TOP. If path_guards_top(), a missing directory in p->attr is made only through path_check_top(). That
+ * calls make() if the cluster has no attachments, and otherwise ends the call. */
+bool path_guards_top(const struct path_call *p);
+void path_check_top(struct path_call *p, struct curvine_text name, void (*make)(struct path_call *p));
+
+/* client_mount_path.c, for CURVINE_MOUNT_PATHS: replaces the call's paths that lie below a mount, and then calls
+ * start(), or ends the call. Call it before the request's submit returns. */
+void path_leave_mounts(struct path_call *p, void (*start)(struct path_call *p));
 
 void path_cancel(struct curvine_request *q); /* on the loop */
 

@@ -59,6 +59,9 @@ int client_run_wait(struct curvine_request *q, struct client_waiter *w)
         return q->result = -CV_FORKED;
     client_thread_wait(w->cv->loop, &w->ended, cancel_run, &(struct running){q, w});
     sem_destroy(&w->ended);
+    client_explanation_keep(q);
+    if (q->result < 0) /* callers free only after a success */
+        curvine_request_free(q);
     return q->result;
 }
 

@@ -197,8 +197,8 @@ int tree_walker_step(struct tree_walker *w)
 
 int tree_walker_start(struct tree_walker *w, const struct tree_walk *how, const char *path)
 {
-    path = namespace_path(path);
     struct curvine_request top = {.op = CURVINE_GETATTR, .caller = how->caller, .path = path};
+    path = namespace_path(path);
     uint32_t n = (uint32_t)strlen(path);
     while (n > 1 && path[n - 1] == '/')
         n--;

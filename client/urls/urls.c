@@ -213,6 +213,7 @@ int curvine_urls_open(const struct curvine_options *options, size_t options_size
                                .changed = PTHREAD_COND_INITIALIZER};
     if (options)
         memcpy(&u->options, options, min(options_size, sizeof(*options)));
+    u->options.features &= ~(uint64_t)CURVINE_MOUNT_PATHS; /* routes give paths of the namespace */
     u->options.timeout_ms = u->options.timeout_ms ?: PATIENCE_MS;
     u->matches = calloc(u->match_count, sizeof(*u->matches));
     int r = u->matches ? 0 : -ENOMEM;

@@ -11,8 +11,8 @@ static inline const char *namespace_url_rest(const char *text)
     return strncmp(text, "cv://", 5) == 0 ? text + 5 : strncmp(text, "curvine://", 10) == 0 ? text + 10 : NULL;
 }
 
-/* Returns "/x" for ":/x", "cv:///x" and "cv://default/x". Any other text, and NULL, is returned unchanged. So "/:/x"
- * reaches a directory with the name ":". */
+/* Returns "/x" for ":/x", "cv://x", "cv:///x" and "cv://default/x". Any other text, and NULL, is returned unchanged,
+ * also "cv://host:port/x". So "/:/x" reaches a directory with the name ":". */
 static inline const char *namespace_path(const char *text)
 {
     if (!text || text[0] == '/')
@@ -24,5 +24,7 @@ static inline const char *namespace_path(const char *text)
         return "/";
     if (rest && strncmp(rest, "default/", 8) == 0)
         return rest + 7;
-    return rest && rest[0] == '/' ? rest : text;
+    if (!rest || rest[strcspn(rest, ":/")] == ':')
+        return text;
+    return rest[0] == '/' ? rest : rest - 1;
 }

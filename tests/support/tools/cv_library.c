@@ -242,7 +242,7 @@ static void spell_paths(void)
         OK(curvine_remove_tree(cv, NULL, to));
         IS(find(at("moved"), 0), -ENOENT);
     }
-    IS(find("cv://elsewhere/x", 0), -EINVAL);
+    IS(find("cv://elsewhere:8995/x", 0), -EINVAL);
     IS(find(":x", 0), -EINVAL);
 }
 

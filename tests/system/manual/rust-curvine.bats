@@ -196,10 +196,12 @@ attach_with() { # OURS WORD...
     cv verify -r cv:///data --against cv:///default
     cv fs setxattr cv:///:/f user.from cv:///data
     cv fs xattr :/:/f | grep -F cv:///data
-    for line in "fs ls cv://data/f" "fs cp cv://data/f :/g" "mount cv://data/f store" "load cv://data/f"; do
+    [ "$(cv fs cat cv://data/f)" = object ]
+    cv load cv://data/f
+    for line in "fs ls cv://host:1/f" "fs cp cv://host:1/f :/g" "mount cv://host:1/f store" "load cv://host:1/f"; do
         # shellcheck disable=SC2086
         run -2 cv $line
-        has "cv:///data/f"
+        has "names a host"
     done
     cv umount cv:///data
 }
