@@ -4,7 +4,7 @@ py     := $(CURDIR)/build/python
 py_bin := $(py)/venv/bin
 
 ##@ Python
-.PHONY: python-wheel python-install python-check python-test python-long sdk-portable sdk-versions lint-python
+.PHONY: python-wheel python-install python-check python-test python-long python-tools python-free sdk-portable sdk-versions lint-python
 # This file changes only when the interpreter does. A venv that depends on it is then made anew.
 $(py)/interpreter: FORCE
 	@mkdir -p $(@D)
@@ -39,6 +39,17 @@ python-long: python-wheel $(if $(CV_BIN),,$(programs)) ## the package with PyTor
 	$(Q)cd $(py) && python=$$($(CURDIR)/sdk/python/tests/long/install $(py)/dist/*.whl) && \
 	    CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) PYTHONDONTWRITEBYTECODE= \
 	    $$python -m pytest -q -p no:cacheprovider -o faulthandler_timeout=900 $(CURDIR)/sdk/python/tests/long
+
+python-tools: python-wheel $(if $(CV_BIN),,$(programs)) ## the package beside s3fs, and in the latest data and training tools (7 GB)
+	$(Q)cd $(py) && CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) $(CURDIR)/sdk/python/tests/tools/run $(py)/dist/*.whl
+
+python-free: build/lib/libcurvine.a $(if $(CV_BIN),,$(programs)) ## install and test the package on a free-threaded Python; needs micromamba
+	@tests/s3/install > /dev/null
+	$(Q)[ -x $(py)/free/bin/python ] || micromamba create -q -y -p $(py)/free --override-channels -c conda-forge python-freethreading pip
+	@rm -rf sdk/python/build
+	+$(Q)$(py)/free/bin/python -m pip install -q --disable-pip-version-check --root-user-action ignore ./sdk/python \
+	    $$(grep -E '^(fsspec|pandas|pyarrow|pytest|requests|s3fs)=' sdk/python/requirements-dev.txt)
+	$(Q)cd $(py) && CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) PYTHON_GIL=0 free/bin/python -B -m pytest -q -p no:cacheprovider $(CURDIR)/sdk/python/tests
 
 sdk-portable: $(py)/venv/ready java-jar ## a wheel and a jar for glibc 2.28, into build/portable/dist; needs micromamba
 	+$(Q)sdk/portable

@@ -4,6 +4,7 @@ import os
 import re
 import subprocess
 import sys
+import sysconfig
 from pathlib import Path
 
 from setuptools import Extension, setup
@@ -12,7 +13,7 @@ from setuptools.command.build_ext import build_ext
 ROOT = Path(__file__).resolve().parents[2]
 GIVEN = os.environ.get("CURVINE_LIB_DIR")  # with a libcurvine.a that is built already
 LIBRARY = f"{GIVEN or 'build/lib'}/libcurvine.a"
-STABLE_ABI = sys.version_info >= (3, 11)  # see native.c
+STABLE_ABI = sys.version_info >= (3, 11) and not sysconfig.get_config_var("Py_GIL_DISABLED")  # see native.c
 if not (ROOT / "client/curvine.h").exists():
     raise SystemExit("curvine: build this package inside a clone of Curvine: pip install ./sdk/python")
 

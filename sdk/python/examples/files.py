@@ -4,12 +4,16 @@ import fsspec
 
 import curvine
 
-with curvine.open("/example/weights.bin", "wb", publish=True, parents=True) as file:
+fs = fsspec.filesystem("cv")
+if not fs.exists("/example"):
+    fs.mkdir("/example")
+
+with curvine.open("/example/weights.bin", "wb", publish=True) as file:
     file.write(bytes(range(256)) * 4096)
 
 weights = bytearray(1 << 20)
 with curvine.open("/example/weights.bin", "rb", buffering=0) as file:
     print("read", file.readinto(weights), "bytes")
 
-print(fsspec.filesystem("cv").glob("cv://example/*.bin"))
+print(fs.glob("cv://example/*.bin"))
 print("hit ratio", curvine.counters().hit_ratio)

@@ -35,7 +35,7 @@ def main(url: str) -> None:
             loss.backward()
             optimizer.step()
             losses.append(loss.item())
-        curvine.torch.save(model.state_dict(), "/runs/digits/model.pt")
+        curvine.torch.save(model.state_dict(), "/digits-model.pt")
         print(f"epoch {epoch}: loss {sum(losses) / len(losses):.3f}, hit ratio {dataset.counters().since(before).hit_ratio:.2f}")
 
 

@@ -5,12 +5,13 @@
  * Every request ends in a completion queue, so no thread of the library needs the interpreter lock, and a signal can end a wait.
  * Reads of what is at hand on this host need no request.
  * References keep memory in place: a request in flight holds itself, its buffer, its queue and its file; a file holds its handle.
- * The interpreter lock guards all fields here.
+ * A request and a queue belong to one thread at a time. What threads share is changed between LOCK() and UNLOCK().
  */
 #include <patchlevel.h>
+#include <pyconfig.h>
 /* Of the stable ABI of 3.11 we use only buffers. Python 3.10 has the same ones, but its limited headers hide them.
  * We avoid Py_RETURN_NONE: with the headers of 3.12 it takes no reference, which 3.10 and 3.11 need. */
-#if PY_VERSION_HEX >= 0x030b0000
+#if PY_VERSION_HEX >= 0x030b0000 && !defined(Py_GIL_DISABLED)
 #define Py_LIMITED_API 0x030b0000
 #endif
 #define PY_SSIZE_T_CLEAN
@@ -18,9 +19,14 @@
 
 #include <curvine_urls.h>
 #include <errno.h>
+#include <limits.h>
+#include <stdatomic.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <structmember.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #define SIGNAL_CHECK_MS 100 /* a signal may go to another thread, or come just before the wait */
@@ -35,16 +41,30 @@
         PyEval_RestoreThread(saved_);                                                                                  \
     } while (0)
 
+/* No code between these waits, or calls Python. With an interpreter lock, that does their work. */
+#ifdef Py_GIL_DISABLED
+static PyMutex shared_lock;
+#define LOCK()   PyMutex_Lock(&shared_lock)
+#define UNLOCK() PyMutex_Unlock(&shared_lock)
+#else
+#define LOCK()   (void)0
+#define UNLOCK() (void)0
+#endif
+
 struct handle {
     PyObject base;
     struct curvine *cv;
+    struct curvine_queue *releases; /* of files that close in the background */
+    _Atomic unsigned releasing;
 };
 
 struct file {
     PyObject base;
     struct handle *handle;
     struct curvine_file *file; /* NULL once it is released */
-    unsigned users;            /* requests in flight */
+    unsigned users;            /* requests in flight, and calls that use the file */
+    bool closes;               /* the last user releases it */
+    struct draft *draft;       /* set if it is published at exit */
 };
 
 struct queue {
@@ -67,7 +87,7 @@ struct request {
     struct curvine_request q;
 };
 
-static PyTypeObject *handle_type, *file_type, *queue_type, *request_type, *urls_type, *object_type;
+static PyTypeObject *handle_type, *file_type, *queue_type, *request_type, *blank_type, *urls_type, *object_type;
 static struct curvine_queue *idle_queues[IDLE_QUEUES_MAX];
 static unsigned idle_count;
 
@@ -84,15 +104,21 @@ static PyObject *decode_path(PyObject *path)
 }
 
 /* OSError chooses its subclass by the errno, but has none for an unreachable host. */
-static PyObject *fail(int code)
+static PyObject *fail_with(int code, const char *text, size_t n)
 {
     int number = curvine_errno(code);
     PyObject *type = number == EHOSTUNREACH || number == ENOTCONN ? PyExc_ConnectionError : PyExc_OSError;
-    PyObject *error = PyObject_CallFunction(type, "is", number, curvine_strerror(code));
+    PyObject *error = PyObject_CallFunction(type, "iN", number, PyUnicode_DecodeFSDefaultAndSize(text, (Py_ssize_t)n));
     if (error)
         PyErr_SetObject((PyObject *)Py_TYPE(error), error);
     Py_XDECREF(error);
     return NULL;
+}
+
+static PyObject *fail(int code)
+{
+    const char *text = curvine_strerror(code);
+    return fail_with(code, text, strlen(text));
 }
 
 /* ---- Handle ---- */
@@ -113,7 +139,7 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *args, PyObject *keywor
         return NULL;
     int r;
     struct curvine *cv;
-    WITHOUT_LOCK(r = curvine_open(&o, &cv));
+    WITHOUT_LOCK(r = curvine_queue_new(&h->releases) ?: curvine_open(&o, &cv));
     if (r < 0) {
         Py_DECREF(h);
         return fail(r);
@@ -122,9 +148,40 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *args, PyObject *keywor
     return &h->base;
 }
 
+/* Frees the requests of finished releases. Returns false in a forked child. */
+static bool collect_releases(struct handle *h, int timeout_ms)
+{
+    struct curvine_request *ended[TAKE_MAX];
+    const int n = curvine_queue_take(h->releases, ended, TAKE_MAX, timeout_ms);
+    for (int i = 0; i < n; i++, h->releasing--) {
+        curvine_request_free(ended[i]);
+        free(ended[i]);
+    }
+    return n >= 0 || n == -EINTR;
+}
+
+/* Keeps the interpreter lock. A thread that asks for it again while Python ends is killed, and in C++ that aborts. */
+static void release_later(struct handle *h, struct curvine_file *file)
+{
+    struct curvine_request *q = collect_releases(h, 0) ? malloc(sizeof(*q)) : NULL;
+    if (!q)
+        return (void)curvine_file_close(file);
+    *q = (struct curvine_request){.op = CURVINE_RELEASE, .file = file, .queue = h->releases};
+    h->releasing++;
+    curvine_submit(h->cv, q);
+}
+
+static void handle_close(struct handle *h)
+{
+    while (h->releasing && collect_releases(h, -1))
+        continue;
+    curvine_close(h->cv);
+    curvine_queue_free(h->releases);
+}
+
 static void handle_free(struct handle *h)
 {
-    WITHOUT_LOCK(curvine_close(h->cv));
+    WITHOUT_LOCK(handle_close(h));
     object_free(h);
 }
 
@@ -145,30 +202,68 @@ static PyType_Slot handle_slots[] = {
 
 /* ---- File ---- */
 
-/* Only a file whose opener was interrupted is still open here. Others are released by a request, which reports errors. */
+/* Only a file whose opener was interrupted is still open here. */
 static void file_free(struct file *f)
 {
     if (f->file)
-        WITHOUT_LOCK(curvine_file_close(f->file));
+        release_later(f->handle, f->file);
     Py_DECREF(f->handle);
     object_free(f);
 }
 
-static PyObject *file_size(PyObject *self, PyObject *unused)
+/* Returns NULL if the file is closed. Otherwise call file_leave() afterwards. */
+static struct curvine_file *file_use(struct file *f)
+{
+    LOCK();
+    struct curvine_file *file = f->closes ? NULL : f->file;
+    f->users += file != NULL;
+    UNLOCK();
+    return file;
+}
+
+static void file_leave(struct file *f)
+{
+    LOCK();
+    struct curvine_file *file = --f->users == 0 && f->closes ? f->file : NULL;
+    if (file)
+        f->file = NULL;
+    UNLOCK();
+    if (file)
+        release_later(f->handle, file);
+}
+
+/* For a file that was only read: its release has no error to report. */
+static PyObject *file_close_later(PyObject *self, PyObject *unused)
 {
     struct file *f = (struct file *)self;
-    return f->file ? PyLong_FromUnsignedLongLong(curvine_file_size(f->file)) : fail(-EBADF);
+    if (file_use(f)) {
+        LOCK();
+        f->closes = true;
+        UNLOCK();
+        file_leave(f);
+    }
+    return Py_NewRef(Py_None);
+}
+
+static PyObject *file_size(PyObject *self, PyObject *unused)
+{
+    struct curvine_file *file = file_use((struct file *)self);
+    if (!file)
+        return fail(-EBADF);
+    const uint64_t size = curvine_file_size(file);
+    file_leave((struct file *)self);
+    return PyLong_FromUnsignedLongLong(size);
 }
 
 /* Negative: a request has to read it, and to explain an error. */
 static int64_t read_at_hand(struct file *f, void *p, Py_ssize_t n, uint64_t offset)
 {
     int64_t got = -EAGAIN;
-    struct curvine_file *file = f->file;
-    f->users++;
-    if (file && n <= AT_HAND_MAX)
+    struct curvine_file *file = n <= AT_HAND_MAX ? file_use(f) : NULL;
+    if (file) {
         WITHOUT_LOCK(got = curvine_pread_nowait(file, p, (size_t)n, offset));
-    f->users--;
+        file_leave(f);
+    }
     return got;
 }
 
@@ -205,12 +300,12 @@ static PyObject *file_read_at_hand(PyObject *self, PyObject *args)
 static PyObject *file_extents(PyObject *self, PyObject *unused)
 {
     struct file *f = (struct file *)self;
-    struct curvine_file *file = f->file;
+    struct curvine_file *file = file_use(f);
     const struct curvine_extent *e = NULL;
-    int count = -EBADF;
-    f->users++;
-    if (file)
-        WITHOUT_LOCK(count = curvine_extents(file, &e));
+    int count;
+    if (!file)
+        return fail(-EBADF);
+    WITHOUT_LOCK(count = curvine_extents(file, &e));
     PyObject *list = count < 0 ? fail(count) : PyList_New(count);
     for (int i = 0; list && i < count; i++, e++) {
         PyObject *item = Py_BuildValue("KKiK", (unsigned long long)e->offset, (unsigned long long)e->n, e->fd,
@@ -218,16 +313,95 @@ static PyObject *file_extents(PyObject *self, PyObject *unused)
         if (!item || PyList_SetItem(list, i, item) < 0)
             Py_CLEAR(list);
     }
-    f->users--;
+    file_leave(f);
     return list;
 }
 
-static PyMethodDef file_methods[] = {{"extents", file_extents, METH_NOARGS},
+static PyMethodDef file_methods[] = {{"close_later", file_close_later, METH_NOARGS},
+                                     {"extents", file_extents, METH_NOARGS},
                                      {"size", file_size, METH_NOARGS},
                                      {"readinto_at_hand", file_readinto_at_hand, METH_VARARGS},
                                      {"read_at_hand", file_read_at_hand, METH_VARARGS},
                                      {0}};
 static PyType_Slot file_slots[] = {{Py_tp_dealloc, file_free}, {Py_tp_methods, file_methods}, {0}};
+
+/* ---- Blank: the memory of a future bytes object, as a writable buffer ---- */
+
+struct blank {
+    PyObject base;
+    PyObject *bytes;
+};
+
+static PyObject *blank_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
+{
+    Py_ssize_t n;
+    struct blank *b = PyArg_ParseTuple(args, "n", &n) ? (struct blank *)PyType_GenericAlloc(type, 0) : NULL;
+    if (b && !(b->bytes = PyBytes_FromStringAndSize(NULL, n)))
+        Py_CLEAR(b);
+    return (PyObject *)b;
+}
+
+static void blank_free(struct blank *b)
+{
+    Py_XDECREF(b->bytes);
+    object_free(b);
+}
+
+static int blank_buffer(struct blank *b, Py_buffer *view, int flags)
+{
+    return PyBuffer_FillInfo(view, &b->base, PyBytes_AsString(b->bytes), PyBytes_Size(b->bytes), 0, flags);
+}
+
+/* Nobody may write to the buffer afterwards. */
+static PyObject *blank_filled(PyObject *self, PyObject *args)
+{
+    PyObject *bytes = ((struct blank *)self)->bytes;
+    Py_ssize_t n;
+    if (!PyArg_ParseTuple(args, "n", &n))
+        return NULL;
+    return n >= PyBytes_Size(bytes) ? Py_NewRef(bytes) : PyBytes_FromStringAndSize(PyBytes_AsString(bytes), n);
+}
+
+static PyMethodDef blank_methods[] = {{"filled", blank_filled, METH_VARARGS}, {0}};
+static PyType_Slot blank_slots[] = {{Py_tp_new, blank_new},
+                                    {Py_tp_dealloc, blank_free},
+                                    {Py_bf_getbuffer, blank_buffer},
+                                    {Py_tp_methods, blank_methods},
+                                    {0}};
+
+/* ---- drafts that the program has left open ---- */
+
+/* Only the exit status tells whether the program has failed, and Python has ended by then. */
+struct draft {
+    struct curvine *cv;
+    struct curvine_request publish; /* its file is NULL if the draft was given up */
+    struct curvine_caller caller;
+    pid_t pid;
+    bool is_complete; /* no wrapper can still hold data */
+};
+
+static void publish_draft(int status, void *arg)
+{
+    static bool has_failed;
+    struct draft *d = arg;
+    if (!d) { /* this one runs last */
+        if (has_failed) {
+            fflush(NULL);
+            _exit(1);
+        }
+        return;
+    }
+    if (d->pid != getpid() || !d->publish.file)
+        return;
+    struct curvine_file *file = d->publish.file;
+    const char *why = status ? "the program has failed" : d->is_complete ? NULL : "a thread or a library still uses it";
+    const int r = why ? 0 : curvine_run(d->cv, &d->publish);
+    if (why || r < 0)
+        fprintf(stderr, "curvine: %s was not closed, and is not saved: %s\n", d->publish.path,
+                why ?: curvine_strerror(r));
+    has_failed |= !status && (why || r < 0);
+    (void)curvine_file_close(file);
+}
 
 /* ---- Request ---- */
 
@@ -331,14 +505,20 @@ static int request_start(struct request *r, struct curvine_queue *queue)
     if (r->state != REQUEST_NEW)
         return -EALREADY;
     if (f) {
-        if (!f->file)
-            return -EBADF;
-        if (r->q.op == CURVINE_RELEASE && f->users)
-            return -EBUSY;
-        r->q.file = f->file;
-        f->users++;
-        if (r->q.op == CURVINE_RELEASE)
+        const bool releases = r->q.op == CURVINE_RELEASE;
+        LOCK();
+        const int refusal = !f->file || f->closes ? -EBADF : releases && f->users ? -EBUSY : 0;
+        if (!refusal) {
+            r->q.file = f->file;
+            f->users++;
+        }
+        if (!refusal && releases)
             f->file = NULL;
+        UNLOCK();
+        if (refusal)
+            return refusal;
+        if (releases && f->draft)
+            f->draft->publish.file = NULL;
     }
     r->state = REQUEST_IN_FLIGHT;
     r->q.queue = queue;
@@ -351,7 +531,7 @@ static void request_ended(struct request *r)
     r->state = REQUEST_ENDED;
     PyBuffer_Release(&r->view);
     if (r->file) {
-        r->file->users--;
+        file_leave(r->file);
     } else if (r->q.result >= 0 && (r->q.op == CURVINE_OPEN || r->q.op == CURVINE_CREATE)) {
         if ((r->file = (struct file *)PyType_GenericAlloc(file_type, 0))) {
             r->file->handle = (struct handle *)Py_NewRef((PyObject *)r->handle);
@@ -366,19 +546,22 @@ static void request_ended(struct request *r)
 
 static int borrow_queue(struct curvine_queue **ret)
 {
-    while (idle_count) {
-        *ret = idle_queues[--idle_count];
-        if (curvine_queue_fd(*ret) >= 0) /* else it is the parent's */
-            return 0;
-    }
-    return curvine_queue_new(ret);
+    do {
+        LOCK();
+        *ret = idle_count ? idle_queues[--idle_count] : NULL;
+        UNLOCK();
+    } while (*ret && curvine_queue_fd(*ret) < 0); /* it is the parent's */
+    return *ret ? 0 : curvine_queue_new(ret);
 }
 
 static void return_queue(struct curvine_queue *queue)
 {
-    if (idle_count < IDLE_QUEUES_MAX)
+    LOCK();
+    const bool is_kept = idle_count < IDLE_QUEUES_MAX;
+    if (is_kept)
         idle_queues[idle_count++] = queue;
-    else
+    UNLOCK();
+    if (!is_kept)
         curvine_queue_free(queue);
 }
 
@@ -410,7 +593,40 @@ static PyObject *request_run(PyObject *self, PyObject *unused)
     return interrupted ? NULL : n < 0 ? fail(n) : Py_NewRef(Py_None);
 }
 
-/* Keeps the interpreter lock, so that nobody takes the request from its queue meanwhile. */
+/* Runs a PUBLISH if the process ends with status 0, after set_complete(True). The request and `owner` are never freed, so no destructor closes the file. */
+static PyObject *request_run_at_exit(PyObject *self, PyObject *owner)
+{
+    static atomic_flag has_last = ATOMIC_FLAG_INIT;
+    struct request *r = (struct request *)self;
+    if (r->q.op != CURVINE_PUBLISH || !r->q.path || !r->file || !r->file->file)
+        return fail(-EINVAL);
+    struct draft *d = malloc(sizeof(*d));
+    char *path = strdup(r->q.path);
+    if (!d || !path || (!atomic_flag_test_and_set(&has_last) && on_exit(publish_draft, NULL)) ||
+        on_exit(publish_draft, d)) {
+        free(d);
+        free(path);
+        return PyErr_NoMemory();
+    }
+    *d = (struct draft){r->handle->cv, r->q, r->caller, getpid()};
+    d->publish.file = r->file->file;
+    d->publish.path = path;
+    d->publish.caller = &d->caller;
+    r->file->draft = d;
+    Py_INCREF(self);
+    Py_INCREF(owner);
+    return Py_NewRef(Py_None);
+}
+
+static PyObject *request_set_complete(PyObject *self, PyObject *is_complete)
+{
+    const struct file *f = ((struct request *)self)->file;
+    if (f && f->draft)
+        f->draft->is_complete = is_complete == Py_True;
+    return Py_NewRef(Py_None);
+}
+
+/* Only the thread of the request's queue may call it. */
 static PyObject *request_cancel(PyObject *self, PyObject *unused)
 {
     struct request *r = (struct request *)self;
@@ -422,7 +638,9 @@ static PyObject *request_cancel(PyObject *self, PyObject *unused)
 static bool succeeded(const struct request *r)
 {
     int result = r->state == REQUEST_ENDED ? r->q.result : -EINPROGRESS;
-    if (result < 0)
+    if (result < 0 && r->state == REQUEST_ENDED && r->q.data.n)
+        fail_with(result, r->q.data.p, r->q.data.n);
+    else if (result < 0)
         fail(result);
     return result >= 0;
 }
@@ -475,6 +693,8 @@ static PyObject *request_path(PyObject *self, void *unused)
 }
 
 static PyMethodDef request_methods[] = {{"run", request_run, METH_NOARGS},
+                                        {"set_complete", request_set_complete, METH_O},
+                                        {"run_at_exit", request_run_at_exit, METH_O},
                                         {"cancel", request_cancel, METH_NOARGS},
                                         {"result", request_result, METH_NOARGS},
                                         {"data", request_data, METH_NOARGS},
@@ -700,6 +920,7 @@ static struct {
     {&urls_type, {"curvine._native.Urls", sizeof(struct urls), 0, 0, urls_slots}},
     {&object_type,
      {"curvine._native.Object", sizeof(struct object), 0, Py_TPFLAGS_DISALLOW_INSTANTIATION, object_slots}},
+    {&blank_type, {"curvine._native.Blank", sizeof(struct blank), 0, 0, blank_slots}},
     {&queue_type, {"curvine._native.Queue", sizeof(struct queue), 0, 0, queue_slots}},
     {&request_type, {"curvine._native.Request", sizeof(struct request), 0, 0, request_slots}},
 };
@@ -715,15 +936,38 @@ static const struct {
     {NAMED(KEEP_RIGHTS)}, {NAMED(PREFIXES)},    {NAMED(FOLLOW)},       {NAMED(PARENTS)},      {NAMED(UNNAMED)},
     {NAMED(ALWAYS)},      {NAMED(IF_ABSENT)},   {NAMED(SET_SIZE)},     {NAMED(CACHE_NAMES)},  {NAMED(GATHER_WRITES)},
     {NAMED(NO_TRASH)},    {NAMED(ONE_STATE)},   {NAMED(REMOVE_BELOW)}, {NAMED(REMOVE_CHECK)}, {NAMED(WITH_TICKET)},
-    {NAMED(KEEP_SMALL)},  {NAMED(TICKET_ONLY)}, {NAMED(FILL_TICKETS)},
+    {NAMED(KEEP_SMALL)},  {NAMED(TICKET_ONLY)}, {NAMED(FILL_TICKETS)}, {NAMED(MOUNT_PATHS)},  {NAMED(GUARD_TOP)},
 };
 
-static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "curvine._native", .m_size = -1};
+static PyObject *mount_path(PyObject *self, PyObject *given)
+{
+    char out[PATH_MAX];
+    PyObject *path;
+    if (!PyUnicode_FSConverter(given, &path))
+        return NULL;
+    const int r = curvine_mount_path(PyBytes_AsString(path), out, sizeof(out));
+    Py_DECREF(path);
+    return r < 0 ? fail(r) : r ? PyUnicode_DecodeFSDefault(out) : Py_NewRef(Py_None);
+}
+
+/* Some builds of Python lack os.memfd_create(). */
+static PyObject *memory_file(PyObject *self, PyObject *unused)
+{
+    const int fd = memfd_create("curvine-datasets", MFD_CLOEXEC);
+    return fd < 0 ? fail(-errno) : PyLong_FromLong(fd);
+}
+
+static PyMethodDef functions[] = {{"memory_file", memory_file, METH_NOARGS}, {"mount_path", mount_path, METH_O}, {0}};
+static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "curvine._native", .m_size = -1,
+                                 .m_methods = functions};
 
 PyMODINIT_FUNC PyInit__native(void)
 {
     PyObject *module = PyModule_Create(&definition);
     bool ok = module && PyModule_AddStringConstant(module, "VERSION", curvine_version()) == 0;
+#ifdef Py_GIL_DISABLED
+    ok = ok && PyUnstable_Module_SetGIL(module, Py_MOD_GIL_NOT_USED) == 0;
+#endif
     for (size_t i = 0; ok && i < sizeof(types) / sizeof(*types); i++) {
         *types[i].type = (PyTypeObject *)PyType_FromSpec(&types[i].spec);
         ok = *types[i].type && PyModule_AddType(module, *types[i].type) == 0;

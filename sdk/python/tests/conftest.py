@@ -93,6 +93,37 @@ def bucket(s3_server, monkeypatch, tmp_path_factory):
     return Bucket(*s3_server)
 
 
+@pytest.fixture(scope="module")
+def shared_bucket(s3_server):
+    return Bucket(*s3_server)
+
+
+def serve_gateway(cluster, key, role):
+    """Yields the environment of its clients."""
+    cluster.cv("auth", "add", key.parent.name, "--role", role, "--file", key, *["--as", f"{os.getuid()}:{os.getgid()}"] * (role != "read-only"))
+    access, secret = key.read_text().split()[-1].split(":")
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    with subprocess.Popen(["cv-gateway", "--set", f"gateway.listen=127.0.0.1:{port}", "--set", "gateway.http_port=0"]) as server:
+        while server.poll() is None:
+            with socket.socket() as probe:
+                if probe.connect_ex(("127.0.0.1", port)) == 0:
+                    break
+            time.sleep(0.02)
+        yield {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}", "AWS_ACCESS_KEY_ID": access, "AWS_SECRET_ACCESS_KEY": secret}
+        server.terminate()
+
+
+@pytest.fixture(scope="module")
+def gateway(cluster, tmp_path_factory):
+    yield from serve_gateway(cluster, tmp_path_factory.mktemp("gateway") / "key", "read-only")
+
+
+@pytest.fixture(scope="module")
+def writing_gateway(cluster, tmp_path_factory):
+    yield from serve_gateway(cluster, tmp_path_factory.mktemp("gateway") / "key", "read-write")
+
+
 @pytest.fixture
 def mounted(cluster, tmp_path):
     """mounted(path) mounts a directory of the namespace."""

@@ -8,6 +8,7 @@ import pickle
 import random
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -195,6 +196,31 @@ def test_attach_without_the_program_cv_says_so(home, tmp_path, monkeypatch):
         curvine.attach(f"file://{tmp_path}", f"{home}/store")
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="Python 3.10 builds an extension for itself alone")
+@pytest.mark.skipif(sys.version_info < (3, 11) or "t" in sys.abiflags, reason="this Python builds an extension for itself alone")
 def test_the_extension_has_the_name_that_every_python_finds() -> None:
     assert Path(curvine._native.__file__).name == "_native.abi3.so"
+
+
+@pytest.mark.skipif("t" not in sys.abiflags, reason="this Python has an interpreter lock")
+def test_the_package_does_not_bring_back_the_interpreter_lock(python, monkeypatch) -> None:
+    monkeypatch.delenv("PYTHON_GIL", raising=False)
+    assert python("import curvine.fs, sys; print(sys._is_gil_enabled())").stdout == "False\n"
+
+
+def test_threads_share_files_and_close_them_under_each_other(home, cvfs) -> None:
+    def work(number: int) -> None:
+        buffer = bytearray(100_000)
+        for turn in range(60):
+            cvfs.pipe_file(f"{home}/{number}", DATA[:turn])
+            assert cvfs.cat_file(f"{home}/{number}") == DATA[:turn]
+            try:
+                assert shared[0].read_ranges([(turn, buffer)]) == [len(buffer)] and buffer == DATA[turn:turn + len(buffer)]
+            except (ValueError, OSError) as error:
+                assert "closed" in str(error) or "Bad file" in str(error)
+            old, shared[0] = shared[0], curvine.open(f"{home}/f", "rb", 0)
+            old.close()
+
+    cvfs.pipe(f"{home}/f", DATA)
+    shared = [curvine.open(f"{home}/f", "rb", 0)]
+    with ThreadPoolExecutor(6) as pool:
+        list(pool.map(work, range(6)))

@@ -3,6 +3,7 @@ import asyncio
 import errno
 import json
 import os
+import pickle
 import random
 import shutil
 import subprocess
@@ -213,6 +214,7 @@ def toml(cluster, tmp_path):
 
 
 def test_all_spellings_of_a_path_reach_one_file(home, cvfs):
+    cvfs.mkdir("/:")
     cvfs.pipe({f"{home}/f": b"plain", f"/:{home}/f": b"in the directory :"})
     assert [cvfs.cat(f"{prefix}{home}/f") for prefix in (":", "cv://", "cv:/", "curvine://")] == [b"plain"] * 4
     assert [cvfs.cat(f"{prefix}/:{home}/f") for prefix in ("", ":", "cv://")] == [b"in the directory :"] * 3
@@ -220,6 +222,7 @@ def test_all_spellings_of_a_path_reach_one_file(home, cvfs):
 
 def test_default_is_the_root_only_with_a_toml_file(home, cvfs, toml, monkeypatch):
     url = f"cv://default{home}/f"
+    cvfs.mkdir("/default")
     cvfs.pipe({f"{home}/f": b"root", f"/default{home}/f": b"directory"})
     with pytest.warns(UserWarning, match="write cv:///x"):
         assert cvfs.cat(url) == b"directory"
@@ -240,3 +243,46 @@ def test_default_is_the_root_only_with_a_toml_file(home, cvfs, toml, monkeypatch
     monkeypatch.setenv("CURVINE_CONF_FILE", toml)
     with fsspec.open(url, client=cvfs.client) as file:
         assert file.read() == b"root"
+
+
+def test_a_file_has_the_attributes_of_fsspec(home, cvfs, tmp_path):
+    cvfs.pipe(f"{home}/f", b"one\ntwo;three")
+    with cvfs.open(f"{home}/f", block_size=7, cache_type="none") as file:
+        assert isinstance(file, fsspec.spec.AbstractBufferedFile)
+        assert (file.fs, file.path, file.size, file.blocksize, file.details) == (cvfs, f"{home}/f", 13, 7, cvfs.info(f"{home}/f"))
+        assert (file.readline(), file.readuntil(b";"), file.loc) == (b"one\n", b"two;", 8)
+    with fsspec.open(f"blockcache::cv:/{home}/f", blockcache={"cache_storage": str(tmp_path)}) as file:
+        assert file.read() == b"one\ntwo;three" and file.cache.blocks
+
+
+def test_a_glob_lists_only_the_names_with_its_start(home, cvfs):
+    names = ["a", "b", "b\x01", "ba", "bb", "bb/c", "bä", "c"]
+    cvfs.pipe({f"{home}/{name}": b"" for name in names if name != "bb"} | {f"{home}/{side}{i}": b"" for side in "az" for i in range(520)})
+    for start in "b", "b\x01", "bb", "bä", "bz":
+        assert cvfs.glob(f"{home}/{start}*") == [f"{home}/{name}" for name in names if name.startswith(start) and "/" not in name]
+    assert cvfs.glob(f"{home}/b*/*") == asyncio.run(cvfs._glob(f"{home}/b*/*")) == [f"{home}/bb/c"]
+    fs = fsspec.filesystem("cv", cache_names=False)
+
+    def cost(pattern):
+        before = fs.counters()
+        fs.glob(pattern)
+        return fs.counters().since(before).master_requests
+    assert min(cost(f"{home}/b*") for _ in range(3)) <= cost(f"{home}/*") - 2
+
+
+def test_unpickled_objects_and_file_systems_share_a_session(home, cvfs):
+    cvfs.pipe(f"{home}/f", b"x")
+    client = curvine.Client(timeout=28)
+    fs = fsspec.filesystem("cv", client=client)
+    with curvine.open(f"{home}/f", "rb", client=client) as plain, fs.open(f"{home}/f") as file:
+        clients = [pickle.loads(pickle.dumps(plain))._raw._client, pickle.loads(pickle.dumps(file)).fs.client,
+                   pickle.loads(pickle.dumps(client)), fsspec.filesystem("cv", timeout=28, batch_size=3).client]
+    assert len(set(clients)) == 1
+    assert pickle.loads(pickle.dumps(cvfs.client)) is cvfs.client
+
+
+def test_a_script_that_ends_with_a_scan_of_pyarrow_exits(home, cvfs, python):
+    pyarrow.parquet.write_to_dataset(pyarrow.table({"n": [1, 2], "day": [1, 2]}), home, partition_cols=["day"], filesystem=cvfs)
+    for _ in range(3):
+        child = python("import fsspec, sys, pyarrow.parquet as p; p.read_table(sys.argv[1], filesystem=fsspec.filesystem('cv'))", home)
+        assert (child.returncode, child.stderr) == (0, "")

@@ -21,7 +21,7 @@ def typed(bucket, home, python, monkeypatch, tmp_path):
     def run(part):
         text = subprocess.check_output([ROOT / "tests/support/manual-part", part], text=True)
         [code] = re.findall(r"^```python\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
-        child = python(re.sub(r"/(data|runs)\b", rf"{home}/\1", code).replace("s3://bucket", bucket.url))
+        child = python(re.sub(r"/(data|result)\b", rf"{home}/\1", code).replace("s3://bucket", bucket.url))
         assert child.returncode == 0, child.stderr
         (tmp_path / "printed").write_text(child.stdout)
         check = subprocess.run(["bash", "-c", '. "$0" && shown "$@"', ROOT / "tests/system/shown.bash", part, tmp_path / "printed"])
@@ -32,7 +32,7 @@ def typed(bucket, home, python, monkeypatch, tmp_path):
 def test_pandas_reads_a_bucket_and_writes_a_result(typed, bucket, home, cvfs):
     bucket.put("train/0.parquet", pandas.DataFrame({"n": range(5000)}).to_parquet())
     typed("python")
-    assert b"count,5000" in cvfs.cat(f"{home}/runs/1/result.csv")
+    assert b"count,5000" in cvfs.cat(f"{home}/result.csv")
 
 
 def test_a_program_counts_its_reads_by_url(typed, bucket, home):

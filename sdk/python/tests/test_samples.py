@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the datasets do without PyTorch. long/test_training.py has the rest."""
+import copy
 import itertools
 import mmap
 import multiprocessing
+import os
 import random
 import threading
 import time
@@ -14,6 +16,7 @@ import s3fs
 
 import curvine
 from curvine import _ranks, _samples
+from curvine._shared_memory import Block
 from curvine._url_samples import Objects
 
 
@@ -28,6 +31,41 @@ def test_ranks_and_workers_divide_an_epoch(remainder):
         assert remainder == "pad" or set(seen.values()) <= {1}
         assert set(seen) == set(range(total - total % ranks if remainder == "drop" else total))
         assert seen.total() - total < ranks
+
+
+@pytest.mark.parametrize("remainder", ["pad", "drop", "keep"])
+def test_an_epoch_goes_on_with_other_numbers_of_ranks(remainder):
+    for total, ranks, workers, steps in itertools.product([1, 24, 25, 103], itertools.permutations([1, 3, 4]), [1, 2], [0, 1, 3]):
+        seen = Counter()
+        for worker in range(workers):
+            done = 0
+            for turn, count in enumerate(ranks):
+                shares = [list(_samples.positions_left(total, ranks[0], done, rank, count, remainder, worker, workers) if turn else
+                               _samples.positions(total, rank, count, remainder, worker, workers)) for rank in range(count)]
+                assert remainder == "keep" or len({len(share) for share in shares}) == 1
+                taken = [share[:steps + worker if turn < 2 else None] for share in shares]
+                seen.update(place for share in taken for place in share)
+                done += len(taken[0]) * count
+        assert set(seen) == set(range(total))
+        assert seen.total() - total <= (remainder != "keep") * 3 * workers
+
+
+def count_in_child(blocks):
+    for block in blocks:
+        block.numbers[0] += 1
+
+
+@pytest.mark.parametrize("method", ["fork", "forkserver"])
+def test_a_thousand_datasets_share_few_descriptors(method):
+    before = len(os.listdir("/proc/self/fd"))
+    blocks = [Block(size, is_cache=size > 8) for _ in range(1000) for size in (8, 1 << 20)]
+    assert len(os.listdir("/proc/self/fd")) - before <= 12
+    child = multiprocessing.get_context(method).Process(target=count_in_child, args=[blocks])
+    child.start()
+    child.join(60)
+    copies = copy.deepcopy(blocks[:2])
+    count_in_child(copies)
+    assert {block.numbers[0] for block in blocks} == {1} and [block.numbers[0] for block in copies] == [2, 1]
 
 
 def test_files_of_a_bucket_are_read_in_order_cold_and_warm(bucket, home):

@@ -79,6 +79,15 @@ def test_reads_see_a_new_object_and_leave_the_listing(attached, bucket):
         assert f"{bucket.name}/in" in fs.dircache
 
 
+def test_the_ranges_of_an_object_cost_the_store_one_request(attached, bucket, monkeypatch):
+    fs, url, calls = attached(), f"{bucket.url}/in/a", []
+    usual, starts = fs._call_s3, list(range(0, 5000, 100))
+    monkeypatch.setattr(fs, "_call_s3", lambda call, *args, **options: calls.append(call) or usual(call, *args, **options))
+    for _ in range(2):
+        assert fs.cat_ranges([url] * 50, starts, [start + 9 for start in starts]) == [DATA[start:start + 9] for start in starts]
+    assert calls == ["head_object"] * 2
+
+
 def test_cv_takes_the_urls(attached, bucket, cluster):
     url = f"s3a://{bucket.name}/in/a"
     cluster.cv("load", url)

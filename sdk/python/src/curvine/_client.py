@@ -54,13 +54,15 @@ class Settings(NamedTuple):
     def __repr__(self) -> str:
         return f"Settings(masters={self.masters!r}, config={self.config!r}, ...)"
 
-    def of_library(self, timeout: float) -> tuple[str | None, str | None, int, int, int, str | None, str | None]:
-        features = native.GATHER_WRITES | (native.CACHE_NAMES if self.cache_names else 0)
-        return self.masters, self.config, round(timeout * 1000), self.memory_bytes, features, self.key, self.key_file
+    def of_library(self, timeout: float, memory_limit: int) -> tuple[str | None, str | None, int, int, int, str | None, str | None]:
+        features = native.GATHER_WRITES | native.MOUNT_PATHS | native.GUARD_TOP | (native.CACHE_NAMES if self.cache_names else 0)
+        return self.masters, self.config, round(timeout * 1000), min(self.memory_bytes, memory_limit), features, self.key, self.key_file
 
 
 class Client:
-    """Connects at its first use in each process. Threads may share it. A pickle holds only its settings.
+    """Connects at its first use in each process. Threads may share it.
+
+    Each client that you make has its own session. Unpickled clients with equal settings share one, and so do file systems.
 
     Without masters and config it finds the cluster as cv does. timeout is the deadline of each request, in seconds.
     key (ID:SECRET) or key_file replace the key that cv finds. A read by a store's URL goes to the store after fallback_after seconds.
@@ -68,6 +70,7 @@ class Client:
 
     _session: Future[native.Handle] | None
     _url_handle: native.Urls | None
+    _memory_limit = 1 << 63  # for sessions that are opened later. A pickle does not have it
 
     def __init__(self, masters: str | None = None, config: str | os.PathLike[str] | None = None, timeout: float = 30,
                  memory_bytes: int = 128 << 20, cache_names: bool = True, key: str | None = None,
@@ -85,7 +88,7 @@ class Client:
         _clients.add(self)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Client, tuple(self._settings)
+        return _unpickle, tuple(self._settings)
 
     def _absolute(self, path: str | bytes | os.PathLike[str]) -> str:
         return absolute(path, self._settings.config)
@@ -114,8 +117,9 @@ class Client:
 
     def _urls(self) -> native.Urls:
         with self._lock:
-            self._url_handle = urls = self._url_handle or native.Urls(*self._settings.of_library(self._settings.fallback_after))
-            return urls
+            if not self._url_handle:
+                self._url_handle = native.Urls(*self._settings.of_library(self._settings.fallback_after, self._memory_limit))
+            return self._url_handle
 
     def _connect(self) -> Future[native.Handle]:
         """Nothing can interrupt curvine_open(), so a thread of its own waits for it."""
@@ -131,7 +135,7 @@ class Client:
     def _open(self, session: Future[native.Handle]) -> None:
         masters, config, timeout, *_ = self._settings
         try:
-            session.set_result(native.Handle(*self._settings.of_library(timeout)))
+            session.set_result(native.Handle(*self._settings.of_library(timeout, self._memory_limit)))
         except OSError as error:
             where = masters or config or os.environ.get("CURVINE_MASTERS") or "the cluster that cv uses (see: cv cluster status)"
             session.set_exception(type(error)(error.errno, f"connect to {where}: {error.strerror}"))
@@ -146,7 +150,20 @@ def _after_fork() -> None:
 
 _clients: weakref.WeakSet[Client] = weakref.WeakSet()
 os.register_at_fork(after_in_child=_after_fork)
-default = Client()
+_shared: dict[Settings, Client] = {}
+
+
+def shared(**settings: Any) -> Client:
+    """The process's one client with these settings."""
+    client = Client(**settings)
+    return _shared.setdefault(client._settings, client)
+
+
+def _unpickle(*settings: Any) -> Client:
+    return shared(**Settings(*settings)._asdict())
+
+
+default = shared()
 
 
 def counters() -> Counters:

@@ -7,9 +7,10 @@ import operator
 import os
 import threading
 import weakref
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, overload
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeVar, overload
 
-from . import _client, _native as native, _operations as operations
+from . import _client, _native as native, _operations as operations, _ranges
 from ._client import Client
 from ._drive import wait
 from ._native import Request
@@ -18,6 +19,7 @@ from ._operations import CHUNK
 if TYPE_CHECKING:
     from _typeshed import OpenBinaryMode, OpenTextMode, ReadableBuffer, WriteableBuffer
 
+T = TypeVar("T")
 Path = str | bytes | os.PathLike[str]
 BUFFER_SIZE = 64 << 10
 FLAGS = {"r": 0, "w": os.O_CREAT | os.O_TRUNC, "x": os.O_CREAT | os.O_EXCL, "a": os.O_CREAT | os.O_APPEND}
@@ -30,11 +32,6 @@ def _parse(mode: str) -> tuple[str, bool]:
     if letter not in FLAGS or len(set(mode)) != len(mode) or {"b", "t"} <= set(mode):
         raise ValueError(f"invalid mode: {mode!r}")
     return letter, "+" in mode
-
-
-def _bytes_of(buffer: "ReadableBuffer") -> memoryview:
-    view = memoryview(buffer)
-    return view.cast("B") if view.nbytes else memoryview(bytearray())
 
 
 class Extent(NamedTuple):
@@ -53,6 +50,7 @@ class RawFile(io.RawIOBase):
     """
 
     _file: native.File | None = None
+    _has_extents = False
 
     def __init__(self, path: Path, mode: str = "rb", *, client: Client | None = None, publish: bool = False,
                  parents: bool = False, one_state: bool = False) -> None:
@@ -75,13 +73,14 @@ class RawFile(io.RawIOBase):
             there = wait(operations.kind(self._handle, self.name, follow=False))  # refuse before the work is done
             if there == "directory" or (there and letter == "x"):
                 raise operations.error(errno.EEXIST if letter == "x" else errno.EISDIR, self.name)
+            self._replaces = bool(there)
             request = operations.draft_request(self._handle, self.name, parents)
         elif letter == "r":
             request = Request(self._handle, native.OPEN, self.name, flags=flags)
         else:
             request = Request(self._handle, native.CREATE, self.name, flags=flags, mode=0o666, umask=operations.umask(),
                               path_flags=native.PARENTS * parents)
-        attr = operations.Attr(*self._run(request).attr())
+        self._attr = attr = operations.Attr(*self._run(request).attr())
         self._inode, self._state = attr.inode, (attr.size, attr.mtime_ns)
         self._position = request.file.size() if letter == "a" else 0
         self._file = request.file
@@ -103,6 +102,7 @@ class RawFile(io.RawIOBase):
     def extents(self) -> list[Extent]:
         """Cache the file on this host, and say where O_DIRECT readers find it. The descriptors are valid until close()."""
         with self._locked():
+            self._has_extents = True
             return [Extent(*extent) for extent in self._open_file(self._reads, "reading").extents()]
 
     def tell(self) -> int:
@@ -125,20 +125,35 @@ class RawFile(io.RawIOBase):
             file = self._file if ours and self._reads and self._file else self._open_file(self._reads, "reading")
             done = file.readinto_at_hand(buffer, self._position)
             if done is None:
-                done = self._fetch_into(file, buffer)
+                [done] = self.read_ranges([(self._position, buffer)])
             self._position += done
             return done
 
-    def _fetch_into(self, file: native.File, buffer: "WriteableBuffer") -> int:
-        done = 0
-        with _bytes_of(buffer) as view:
-            while done < len(view):
-                with view[done:done + CHUNK] as part:
-                    count = self._run(Request(self._handle, native.READ, file=file, offset=self._position + done, buffer=part)).result()
-                done += count
-                if count < CHUNK:
-                    break
-        return done
+    def read_ranges(self, ranges: Iterable[tuple[int, "WriteableBuffer"]], /) -> list[int]:
+        """Fill each buffer from its offset on, in parallel. Returns the counts, which are short only at the end of the file.
+
+        It does not move the position. Threads may call it at the same time.
+        """
+        return self._positional(lambda handle, file: _ranges.read_into(handle, file, ranges))
+
+    def _read_at(self, offset: int, length: int) -> bytes:
+        """A length far beyond the end takes no memory."""
+        def read(handle: native.Handle, file: native.File) -> bytes:
+            return _ranges.read(handle, file, [(offset, min(length, max(file.size() - offset, 0) or BUFFER_SIZE))])[0]
+
+        return self._positional(read)
+
+    def _positional(self, read: Callable[[native.Handle, native.File], T]) -> T:
+        try:
+            with self._locked():
+                file, handle = self._open_file(self._reads, "reading"), self._handle
+                if self._writes:  # its close() waits for the release, so no read may be under way
+                    return read(handle, file)
+            return read(handle, file)
+        except OSError as error:
+            if error.errno:
+                error.filename = self.name
+            raise
 
     def read(self, size: int | None = -1, /) -> bytes:
         if size is None or size < 0:
@@ -146,27 +161,25 @@ class RawFile(io.RawIOBase):
         with self._locked():
             data = self._open_file(self._reads, "reading").read_at_hand(size, self._position)
             if data is None:
-                return super().read(size) or b""
+                return self._read_on(size)
             self._position += len(data)
             return data
 
     def readall(self) -> bytes:
         with self._locked():
-            parts = []
-            file = self._open_file(self._reads, "reading")
-            position = self._position
-            while True:
-                length = min(max(file.size() - position, 1), CHUNK)
-                part = self._run(Request(self._handle, native.READ, file=file, offset=position, length=length)).data()
-                if not part:
-                    break
-                parts.append(part)
-                position += len(part)
-            self._position = position
-            return b"".join(parts)
+            return self._read_on(1 << 62)
+
+    def _read_on(self, size: int) -> bytes:
+        """Only a file that grows meanwhile has a second part."""
+        parts, position = [], self._position
+        while size and (part := self._read_at(position, size)):
+            parts.append(part)
+            position, size = position + len(part), size - len(part)
+        self._position = position
+        return b"".join(parts)
 
     def write(self, buffer: "ReadableBuffer", /) -> int:
-        with self._locked(), _bytes_of(buffer) as view:
+        with self._locked(), _ranges.bytes_of(buffer) as view:
             file = self._open_file(self._writes, "writing")
             done = 0
             while done < len(view):
@@ -201,9 +214,13 @@ class RawFile(io.RawIOBase):
             super().close()
             if file is None or self._pid != os.getpid():
                 return
+            if not self._writes and not self._has_extents:
+                file.close_later()
+                del self._handle
+                return
             try:
                 if self._unpublished:
-                    self._change(operations.publish_request(self._handle, self.name, file, "x" in self.mode, self._parents))
+                    self._change(self._publish_request(file))
             finally:
                 try:
                     self._run(Request(self._handle, native.RELEASE, file=file))
@@ -214,6 +231,9 @@ class RawFile(io.RawIOBase):
                     del self._handle
             if self._error and self._error.errno != errno.ECANCELED:  # that must not hide a KeyboardInterrupt
                 raise self._error
+
+    def _publish_request(self, file: native.File) -> Request:
+        return operations.publish_request(self._handle, self.name, file, "x" in self.mode, self._parents)
 
     def __exit__(self, kind: type[BaseException] | None, *rest: Any) -> None:
         if kind:
@@ -317,7 +337,7 @@ def _exit(self: _Layer, kind: type[BaseException] | None, *rest: Any) -> None:
 def _reduce(file: io.IOBase, raw: RawFile, buffering: int) -> tuple[Any, ...]:
     if raw._writes:
         raise TypeError(f"cannot pickle {raw.name}: it is open for writing")
-    return _reopen, (raw._client, raw.name, buffering, file.tell(), raw._one_state, raw._state)
+    return _reopen, (raw._client, ":" + operations.in_namespace(raw.name), buffering, file.tell(), raw._one_state, raw._state)
 
 
 def _reopen(client: Client, path: str, buffering: int, position: int, one_state: bool = False,
@@ -330,6 +350,10 @@ def _reopen(client: Client, path: str, buffering: int, position: int, one_state:
 
 
 class Reader(io.BufferedReader, _Layer):
+    def read_ranges(self, ranges: Iterable[tuple[int, "WriteableBuffer"]], /) -> list[int]:
+        """See RawFile.read_ranges()."""
+        return self._raw.read_ranges(ranges)
+
     def __reduce_ex__(self, protocol: object) -> tuple[Any, ...]:
         return _reduce(self, self._raw, -1)
 
@@ -346,10 +370,15 @@ class Text(io.TextIOWrapper, _Layer):
     __exit__ = _exit
 
 
+def outlive(inner: object, outer: object) -> None:
+    """The garbage collector must not close the inner layer of a writer before the outer one has flushed."""
+    weakref.finalize(outer, id, inner).atexit = False
+
+
 def _stack(outer: Any, inner: object, raw: RawFile) -> Any:
     outer._raw = raw
-    if raw._writes:  # the garbage collector must not close the inner layer before the outer one has flushed
-        weakref.finalize(outer, id, inner).atexit = False
+    if raw._writes:
+        outlive(inner, outer)
     return outer
 
 

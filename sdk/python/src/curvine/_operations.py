@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What is done by path, written once for blocking and asynchronous calls (see _drive). Paths are absolute here."""
+"""What is done by path, written once for blocking and asynchronous calls (see _drive). Paths here come from absolute()."""
 import errno
 import os
 import stat
@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple, TypeVar
 from warnings import warn
 
-from . import _native as native
+from . import _native as native, _ranges
 from ._drive import Operation
 from ._native import File, Handle, Request
 
@@ -56,9 +56,12 @@ def default_is_root(config: str | None) -> bool:
 def absolute(path: str | bytes | os.PathLike[str], config: str | None = None) -> str:
     """cv://a/b, cv:///a/b, :/a/b, a/b and /a/b are all /a/b. A directory that is named ":" is /:.
 
+    Only /a/b may mean a file below a mount of this host. If there is such a mount, the others become :/a/b.
     config is the client's file, which decides what cv://default/ means.
     """
     text = os.fsdecode(path)
+    if text.startswith("/"):
+        return "/" + text.lstrip("/")
     if text.startswith(":/"):
         text = text[1:]
     scheme, found, rest = text.partition("://")
@@ -70,7 +73,18 @@ def absolute(path: str | bytes | os.PathLike[str], config: str | None = None) ->
         elif is_default_url(text):
             warn("without a TOML file, cv://default/x is the path /default/x: write cv:///x or cv:///default/x", stacklevel=2)
         text = rest
-    return "/" + text.lstrip("/")
+    text = "/" + text.lstrip("/")
+    return ":" + text if is_below_mount(text) else text
+
+
+def is_below_mount(path: str) -> bool:
+    """False also if the mount's file has the same path in the namespace."""
+    return (native.mount_path(path) or path).rstrip("/") != path.rstrip("/")
+
+
+def in_namespace(path: str) -> str:
+    """For another host, or for a call that knows no mounts. It does not check whether the path is ambiguous."""
+    return path[1:] if path.startswith(":") else native.mount_path(path) or path
 
 
 def error(number: int, path: str) -> OSError:
@@ -108,39 +122,45 @@ def _kind(a: Attr) -> str:
     return {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFLNK: "link"}.get(stat.S_IFMT(a.mode), "other")
 
 
-def _info(path: str, a: Attr) -> Info:
-    return {"name": path, "type": _kind(a), "size": 0 if stat.S_ISDIR(a.mode) else a.size, "mode": a.mode, "uid": a.uid, "gid": a.gid,
+def describe(name: str, a: Attr) -> Info:
+    return {"name": name, "type": _kind(a), "size": 0 if stat.S_ISDIR(a.mode) else a.size, "mode": a.mode, "uid": a.uid, "gid": a.gid,
             "ino": a.inode, "version": a.version, "mtime": a.mtime_ns / 1e9, "created": a.btime_ns / 1e9}
 
 
-def info(handle: Handle, path: str) -> Operation[Info]:
-    return _info(path, (yield from attr(handle, path)))
+def info(handle: Handle, path: str, shown: str) -> Operation[Info]:
+    return describe(shown, (yield from attr(handle, path)))
 
 
-def _entries(handle: Handle, path: str) -> Operation[list[tuple[str, Attr]]]:
+def _entries(handle: Handle, path: str, shown: str | None = None, prefix: str = "") -> Operation[list[tuple[str, Attr]]]:
+    """The names that begin with prefix, each after shown, which defaults to the path."""
     entries: list[tuple[str, Attr]] = []
-    after, end = "", False
+    start, first = (shown or path).rstrip("/"), os.fsencode(prefix)
+    after: str | bytes = (first[:-1] + bytes([first[-1] - 1]).strip(b"\0")).ljust(255 * (first[-1] > 1), b"\xff")[:255] if first else ""
+    end = False
     while not end:
         request = Request(handle, native.READDIR, path, path_flags=native.FOLLOW, name=after, max=512, size=256 << 10, flags=1)
         page, end = (yield from ask(request)).page()
         for after, fields in page:
-            entries.append((f"{path.rstrip('/')}/{after}", Attr(*fields)))
+            if after.startswith(prefix):
+                entries.append((f"{start}/{after}", Attr(*fields)))
+            elif os.fsencode(after) > first:
+                return entries
     return entries
 
 
-def ls(handle: Handle, path: str, detail: bool) -> Operation[list[Any]]:
+def ls(handle: Handle, path: str, detail: bool, shown: str | None = None, prefix: str = "") -> Operation[list[Any]]:
     try:
-        entries = yield from _entries(handle, path)
+        entries = yield from _entries(handle, path, shown, prefix)
     except NotADirectoryError:
-        entries = [(path, (yield from attr(handle, path)))]
-    return [_info(name, a) if detail else name for name, a in entries]
+        entries = [(shown or path, (yield from attr(handle, path)))]
+    return [describe(name, a) if detail else name for name, a in entries]
 
 
 def follow_links(handle: Handle, found: dict[str, Info]) -> Operation[dict[str, Info]]:
     """Describes the symlinks that lead to files as those. pyarrow silently leaves all other types out of a table."""
     for name in [name for name, one in found.items() if one.get("type") == "link"]:
         try:
-            target = yield from info(handle, name)
+            target = yield from info(handle, absolute(name), name)
             found[name] = target | {"islink": True} if target["type"] == "file" else found[name]
         except OSError as refusal:
             if refusal.errno not in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.EACCES):
@@ -160,6 +180,7 @@ def files_below(handle: Handle, path: str, each: Callable[[str, int], object]) -
 
 
 def mkdir(handle: Handle, path: str, parents: bool, exist_ok: bool) -> Operation[None]:
+    """With parents, it makes no top-level directory in a cluster that has attachments."""
     try:
         if path == "/":
             raise error(errno.EEXIST, path)
@@ -267,7 +288,13 @@ def _closing(handle: Handle, file: File, operation: Operation[T]) -> Operation[T
 
 def _reading(handle: Handle, path: str, use: Callable[[File], Operation[T]]) -> Operation[T]:
     file = (yield from ask(Request(handle, native.OPEN, path, flags=os.O_RDONLY | native.ONE_STATE))).file
-    return (yield from _closing(handle, file, use(file)))
+    try:
+        return (yield from use(file))
+    except OSError as failure:
+        failure.filename = failure.filename or path
+        raise
+    finally:
+        file.close_later()
 
 
 def draft_request(handle: Handle, path: str, parents: bool) -> Request:
@@ -299,23 +326,31 @@ def _read(handle: Handle, file: File, start: int, end: int, take: Callable[[byte
 
 
 def _write(handle: Handle, file: File, offset: int, data: bytes | memoryview) -> Operation[int]:
-    view = memoryview(data)
-    view = view.cast("B") if view.nbytes else memoryview(b"")
+    view = _ranges.bytes_of(data)
     while view:
         count = (yield from ask(Request(handle, native.WRITE, file=file, offset=offset, buffer=view[:CHUNK]))).result()
         view, offset = view[count:], offset + count
     return offset
 
 
-def cat(handle: Handle, path: str, start: int | None, end: int | None, expected: int = SMALL,
-        ticket: Ticket | None = None) -> Operation[bytes]:
-    """start and end count as in a slice. Without end, up to the expected number of bytes take one request."""
-    def read_range(file: File) -> Operation[bytes]:
-        parts: list[bytes] = []
-        first, last, _ = slice(start, end).indices(file.size())
-        yield from _read(handle, file, first, last, parts.append)
-        return b"".join(parts)
+def _bounds(start: int | None, end: int | None, size: int) -> tuple[int, int]:
+    first, last, _ = slice(start, end).indices(size)
+    return first, max(last - first, 0)
 
+
+def cat_ranges(handle: Handle, path: str, ranges: list[tuple[int | None, int | None]]) -> Operation[list[bytes]]:
+    """Blocks while it reads."""
+    def read(file: File) -> Operation[list[bytes]]:
+        size = file.size()
+        yield from ()
+        return _ranges.read(handle, file, (_bounds(start, end, size) for start, end in ranges))
+
+    return _reading(handle, path, read)
+
+
+def cat(handle: Handle, path: str, start: int | None, end: int | None, expected: int = SMALL,
+        ticket: Ticket | None = None, may_block: bool = False) -> Operation[bytes]:
+    """start and end count as in a slice. Without end, up to the expected number of bytes take one request."""
     offset = start or 0
     length = max(expected, 1) if end is None else end - offset
     if 0 <= offset < 1 << 62 and 0 < length <= (TICKET_MAX if ticket else CHUNK):
@@ -328,7 +363,9 @@ def cat(handle: Handle, path: str, start: int | None, end: int | None, expected:
             return data
         if ticket and expected == SMALL and Attr(*request.attr()).size > SMALL:
             return (yield from cat(handle, path, start, end, Attr(*request.attr()).size, ticket))
-    return (yield from _reading(handle, path, read_range))
+    if may_block:
+        return (yield from cat_ranges(handle, path, [(start, end)]))[0]
+    return (yield from _reading(handle, path, lambda file: _ranges.read_in_steps(handle, file, *_bounds(start, end, file.size()))))
 
 
 def store(handle: Handle, path: str, chunks: Iterable[bytes | memoryview], exclusive: bool, path_flags: int = 0) -> Operation[None]:

@@ -194,7 +194,8 @@ class Reader:
 
     def _fill(self, handle: native.Handle, place: int) -> None:
         files, indexes = self.files, self._choose(place)
-        paths, samples = self._arguments(indexes, len(self.tickets) > len(files) * TICKET_BYTES, self.path_of)
+        paths, samples = self._arguments(indexes, len(self.tickets) > len(files) * TICKET_BYTES,
+                                         lambda index: operations.in_namespace(self.path_of(index)))
         wait(operations.ask(native.Request(handle, native.GET, "/", flags=native.FILL_TICKETS, buffer=self.tickets,
                                            size=len(self.tickets) // TICKET_BYTES, shared_name=samples, paths=paths)))
         files.fills.note(indexes, samples[2::3])
@@ -220,3 +221,19 @@ def positions(total: int, rank: int, world_size: int, remainder: Remainder, work
     places = range(rank, rank + count_for_rank(total, rank, world_size, remainder) * world_size, world_size)[worker::workers]
     inside = range(places.start, min(places.stop, total), places.step)
     return chain(inside, (place % total for place in places[len(inside):]))
+
+
+def positions_left(total: int, division: int, done: int, rank: int, world_size: int, remainder: Remainder, worker: int,
+                   workers: int) -> "array[int]":
+    """Like positions(), for the rest of an epoch that began with `division` ranks.
+
+    The loader processes of one number form a *lane*, across all ranks. Ranks take equally many steps, so one process's count says
+    that the lane's first `done` places are read. The rest of the lane is divided anew.
+    """
+    def place(at: int) -> int:
+        return (at // division * workers + worker) * division + at % division
+
+    rows = range(worker * division, total, workers * division)
+    length = (len(rows) - 1) * division + min(division, total - rows[-1]) if rows else 0
+    rest = range(done, length)
+    return array("q", (place(rest[at]) for at in positions(len(rest), rank, world_size, "keep" if remainder == "keep" else "pad", 0, 1)))

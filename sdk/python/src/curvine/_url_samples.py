@@ -52,7 +52,7 @@ class Objects(Files):
         url, ticket, data = self.path(index), self.ticket(reader.tickets, index), None
         route, path = fs._route(url)
         if route == _objects.PATH:
-            data = wait(reader.read(fs._curvine._handle(), place, path)).data
+            data = wait(reader.read(fs._curvine._handle(), place, ":" + path)).data
         elif route == _objects.CACHE:
             identity = self._identity(fs, index)
             if identity.tags:
@@ -70,7 +70,7 @@ class Objects(Files):
 
         def path_of(wanted: int, index: int) -> str:
             route, path = connector(index)._route(self.path(index))
-            return str(path) if route == wanted else ""
+            return ":" * (wanted == _objects.PATH) + str(path) if route == wanted else ""
 
         width = self.width(ahead)
         running: deque[Future[Sample]] = deque()

@@ -39,7 +39,7 @@ class _Files(FileSystemBase):  # type: ignore[misc]
         return f"{path}/{suffix}"
 
     def init_path(self, path: Path) -> str:
-        return "/" + self.client._absolute(path).strip("/")
+        return self.client._absolute(path).rstrip("/") or "/"
 
     def mkdir(self, path: str) -> None:
         wait(operations.mkdir(self.client._handle(), path, parents=True, exist_ok=True))

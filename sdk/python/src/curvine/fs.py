@@ -4,9 +4,8 @@ import asyncio
 import difflib
 import errno
 import os
-import sys
-import traceback
-from collections.abc import Iterable
+import re
+from collections.abc import Callable, Iterable
 from datetime import datetime, timezone
 from functools import partial
 from glob import has_magic
@@ -15,15 +14,21 @@ from warnings import warn
 
 from fsspec.asyn import AsyncFileSystem, get_loop
 from fsspec.callbacks import DEFAULT_CALLBACK
-from fsspec.core import OpenFile
+from fsspec.compression import compr
+from fsspec.core import get_compression
+from fsspec.spec import AbstractFileSystem
 
-from . import _client, _file, _operations as operations
+from . import _client, _fs_file, _operations as operations
 from ._client import Client, Counters
-from ._drive import in_loop, wait, wait_all
+from ._drive import Operation, in_loop, wait, wait_all
+from ._file import RawFile
+from ._fs_file import CurvineFile
 from ._native import Handle
 from ._operations import Info
 
 BATCH_SIZE = 64
+TRANSFERS = 16  # files that get(), put() and copy() move at a time. Each holds a chunk in memory
+RANGES_OF_OPEN = 8  # so many ranges of one file share an open
 SETTINGS = _client.Settings._fields
 OPTIONS_OF_FSSPEC = ("loop", "use_listings_cache", "listings_expiry_time", "max_paths")
 # These choose the cluster and the key. Ignoring one would reach other data, or use other rights.
@@ -50,38 +55,19 @@ def _drop_foreign_options(options: dict[str, Any]) -> None:
              stacklevel=4)
 
 
-def _with_block_has_failed() -> bool:
-    """Is fsspec.open() closing its file because of an exception? It does not pass that on."""
-    frames = traceback.walk_stack(sys._getframe()) if sys.exc_info()[0] else ()
-    return any(frame.f_code is OpenFile.__exit__.__code__ and any(frame.f_locals.get("args", ())[:1]) for frame, _ in frames)
+def _raise_first(results: Iterable[object], ignored: Any = ()) -> None:
+    for result in results:
+        if isinstance(result, Exception) and not isinstance(result, ignored):
+            raise result
 
 
-class _WholeFile(_file.RawFile):
-    """Gets its name when it is closed. Like all files of fsspec, it is also closed when the program drops it."""
-
-    def close(self) -> None:
-        if _with_block_has_failed():
-            self._unpublished = False
-        super().close()
-
-    def _dealloc_warn(self, source: object) -> None:
-        if sys.is_finalizing() and hasattr(sys, "last_value"):  # an exception ends the program
-            super()._dealloc_warn(source)
-
-
-class _TransactionFile(_file.RawFile):
-    """Stays open in the cluster, without a name, until the transaction ends."""
-
-    def close(self) -> None:
-        super(_file.RawFile, self).close()
-
-    def commit(self) -> None:
-        super().close()
-
-    def __del__(self) -> None:
-        if self._file is not None:
-            self._dealloc_warn(self)
-            self.discard()
+def _past_mounts(entries: list[Any], directory: str) -> list[Any]:
+    """A listed directory may have the path of a mount point. Without its slash, the name still means what was listed."""
+    if directory.startswith("/") and not operations.is_below_mount(directory):
+        for entry in entries:
+            if entry["type"] == "directory" and operations.is_below_mount(entry["name"]):
+                entry["name"] = entry["name"][1:]
+    return entries
 
 
 class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
@@ -111,7 +97,7 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
             raise ValueError(f"batch_size must be positive, not {batch_size}")
         super().__init__(asynchronous=True, batch_size=batch_size or BATCH_SIZE, **options)  # so fsspec starts no thread
         self.asynchronous = asynchronous
-        self.client = client or (Client(**settings) if settings else _client.default)
+        self.client = client or _client.shared(**settings)
         config = self.client._settings.config
         if operations.default_is_root(config) != operations.default_is_root(None):
             if has_default_url:  # fsspec has made a path of the URL already, without these options
@@ -125,9 +111,16 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     @classmethod
     def _strip_protocol(cls, path: Any, config: str | None = None) -> Any:
+        """a/b stays as it is, since callers expect listed names to begin with it. :/a/b becomes that if /a/b is below a mount."""
         if isinstance(path, list):
             return [cls._strip_protocol(p, config) for p in path]
-        return operations.absolute(path, config).rstrip("/") or "/"
+        whole, text = operations.absolute(path, config).rstrip("/"), os.fsdecode(path)
+        is_relative = whole.startswith(":") or not (text.startswith(("/", ":/")) or "://" in text)
+        return (whole.removeprefix(":")[1:] if is_relative else whole) or "/"
+
+    @classmethod
+    def _parent(cls, path: str) -> str:
+        return str(cls._strip_protocol(path).rpartition("/")[0] or "/")
 
     @staticmethod
     def _get_kwargs_from_urls(path: str) -> dict[str, bool]:
@@ -136,26 +129,49 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
     def counters(self) -> Counters:
         return self.client.counters()
 
+    def _absolute(self, path: str) -> str:
+        return self.client._absolute(path).rstrip("/") or "/"
+
     def _at(self, path: str) -> tuple[Handle, str]:
-        return self.client._handle(), self._strip_protocol(path)
+        return self.client._handle(), self._absolute(path)
 
     async def _at_async(self, path: str) -> tuple[Handle, str]:
         session = self.client._connect()
-        return session.result() if session.done() else await asyncio.wrap_future(session), self._strip_protocol(path)
+        return session.result() if session.done() else await asyncio.wrap_future(session), self._absolute(path)
 
     # ---- names
 
     def info(self, path: str, **kwargs: Any) -> Info:
-        return wait(operations.info(*self._at(path)))
+        return wait(operations.info(*self._at(path), self._strip_protocol(path)))
 
     async def _info(self, path: str, **kwargs: Any) -> Info:
-        return await in_loop(operations.info(*await self._at_async(path)))
+        return await in_loop(operations.info(*await self._at_async(path), self._strip_protocol(path)))
 
-    def ls(self, path: str, detail: bool = True, **kwargs: Any) -> list[Any]:
-        return wait(operations.ls(*self._at(path), detail))
+    def _list(self, handle: Handle, path: str, given: str, detail: bool, starts: dict[str, str] | None) -> Operation[list[Any]]:
+        shown = self._strip_protocol(given)
+        entries = _past_mounts((yield from operations.ls(handle, path, True, shown, (starts or {}).get(shown, ""))), shown)
+        return entries if detail else [entry["name"] for entry in entries]
 
-    async def _ls(self, path: str, detail: bool = True, **kwargs: Any) -> list[Any]:
-        return await in_loop(operations.ls(*await self._at_async(path), detail))
+    def ls(self, path: str, detail: bool = True, _starts: dict[str, str] | None = None, **kwargs: Any) -> list[Any]:
+        return wait(self._list(*self._at(path), path, detail, _starts))
+
+    async def _ls(self, path: str, detail: bool = True, _starts: dict[str, str] | None = None, **kwargs: Any) -> list[Any]:
+        return await in_loop(self._list(*await self._at_async(path), path, detail, _starts))
+
+    def _starts_of(self, pattern: str) -> dict[str, str]:
+        """The directory in which a pattern begins, and how the matching names there begin."""
+        directory, _, start = re.split(r"[*?[]", self._strip_protocol(pattern))[0].rpartition("/")
+        return {directory or "/": start}
+
+    def glob(self, path: str, maxdepth: int | None = None, **kwargs: Any) -> Any:
+        return super().glob(self._from_root(path), maxdepth, _starts=self._starts_of(path), **kwargs)
+
+    async def _glob(self, path: str, maxdepth: int | None = None, **kwargs: Any) -> Any:
+        return await super()._glob(self._from_root(path), maxdepth, _starts=self._starts_of(path), **kwargs)
+
+    def _from_root(self, pattern: str) -> str:
+        """The names in the root begin with a slash."""
+        return "/" + pattern if has_magic(pattern.partition("/")[0]) else pattern
 
     # The forms of these in fsspec take any error for a missing name.
 
@@ -197,11 +213,15 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
     def modified(self, path: str) -> datetime:
         return datetime.fromtimestamp(self.info(path)["mtime"], timezone.utc)
 
+    def _make(self, handle: Handle, path: str, parents: bool) -> Operation[None]:
+        """Only mkdir() asks for a top-level directory. Programs call makedirs() before each save."""
+        return operations.mkdir(handle, path, parents and path.count("/") > 1, False)
+
     def mkdir(self, path: str, create_parents: bool = True, **kwargs: Any) -> None:
-        wait(operations.mkdir(*self._at(path), create_parents, False))
+        wait(self._make(*self._at(path), create_parents))
 
     async def _mkdir(self, path: str, create_parents: bool = True, **kwargs: Any) -> None:
-        await in_loop(operations.mkdir(*await self._at_async(path), create_parents, False))
+        await in_loop(self._make(*await self._at_async(path), create_parents))
 
     def makedirs(self, path: str, exist_ok: bool = False) -> None:
         wait(operations.mkdir(*self._at(path), True, exist_ok))
@@ -221,19 +241,19 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
         limited = maxdepth is not None
         names = self.expand_path(path, recursive=recursive and limited, maxdepth=maxdepth)
-        wait(operations.remove_all(self.client._handle(), self._strip_protocol(names), recursive and not limited))
+        wait(operations.remove_all(self.client._handle(), list(map(self._absolute, names)), recursive and not limited))
 
     async def _rm(self, path: Any, recursive: bool = False, batch_size: int | None = None, maxdepth: int | None = None, **kwargs: Any) -> None:
         limited = maxdepth is not None
         names = await self._expand_path(path, recursive=recursive and limited, maxdepth=maxdepth)
         handle, _ = await self._at_async("/")
-        await in_loop(operations.remove_all(handle, self._strip_protocol(names), recursive and not limited))
+        await in_loop(operations.remove_all(handle, list(map(self._absolute, names)), recursive and not limited))
 
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **kwargs: Any) -> None:
         """One name is renamed at once. Patterns, lists and moves between attachments copy, then remove."""
         if not isinstance(path1, list) and not isinstance(path2, list) and maxdepth is None and not has_magic(os.fspath(path1)):
             handle, source = self._at(path1)
-            target = self._strip_protocol(path2)
+            target = self._absolute(path2)
             if source != target and (os.fspath(path2).endswith("/") or self.isdir(target)):
                 target = f"{target}/{source.rpartition('/')[2]}"
             try:
@@ -246,15 +266,13 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     def _move_by_copy(self, path1: Any, path2: Any, recursive: bool, maxdepth: int | None) -> None:
         """Removes only what it has copied. The form in fsspec also removes what lies below maxdepth, and copies that landed on a source."""
-        plan = _CopyPlan(client=self.client)
-        plan.pairs = []
-        plan.copy(path1, path2, recursive=recursive, maxdepth=maxdepth)
-        sources = {source for source, _ in plan.pairs}
-        if len(sources | {target for _, target in plan.pairs}) < len(sources) + len(plan.pairs):
+        pairs = self._plan("copy", path1, path2, recursive=recursive, maxdepth=maxdepth)
+        sources = {source for source, _ in pairs}
+        places = {operations.in_namespace(path) for pair in pairs for path in pair}
+        if len(places) < len(sources) + len(pairs):
             raise OSError(errno.EINVAL, "the targets of a move must differ from each other and from its sources", str(path2))
         wait(operations.check_removal(self.client._handle(), sorted(sources)))
-        for source, target in plan.pairs:
-            self.cp_file(source, target)
+        _raise_first(self._transfer(pairs, operations.copy))
         for source in sorted(sources, reverse=True):
             try:
                 self.rm_file(source)
@@ -271,14 +289,37 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
             if name in ACCESS_OPTIONS:
                 raise TypeError(f"{name}: give that to the file system, not to open()")
             warn(f"open() ignores {name}: give that to the file system", stacklevel=3)
-        if not autocommit and "r" not in mode:
-            return _TransactionFile(path, mode, client=self.client, publish=True, parents=True)
-        if "x" in mode or ("w" in mode and wait(operations.kind(*self._at(path), follow=False)) != "link"):
-            return _file.buffered(_WholeFile(path, mode, client=self.client, publish=True, parents=True))
-        return _file.open(path, mode, client=self.client, parents=True, one_state=True)
+        whole = "x" in mode or ("w" in mode and (not autocommit or wait(operations.kind(*self._at(path), follow=False)) != "link"))
+        raw = RawFile(path, mode, client=self.client, publish=whole, parents=True, one_state=not whole)
+        return CurvineFile(self, self._strip_protocol(path), raw, block_size, autocommit or "r" in mode, **kwargs)
+
+    def open(self, path: str, mode: str = "rb", block_size: int | None = None, cache_options: Any = None, compression: str | None = None,
+             **kwargs: Any) -> Any:
+        """The layers for text and compression tell the file how their with block has ended."""
+        if "r" in mode:
+            return super().open(path, mode, block_size, cache_options, compression, **kwargs)
+        text = {name: kwargs.pop(name) for name in ("encoding", "errors", "newline") if name in kwargs and "b" not in mode}
+        compression = get_compression(self._strip_protocol(path), compression)
+        top = file = super().open(path, mode.replace("t", "").replace("b", "") + "b", block_size, cache_options, **kwargs)
+        try:
+            if compression:
+                compressor = compr[compression](file, mode=mode[0])
+                top = _fs_file.above(file, (file, compressor), _fs_file.Compressed(file, compressor))
+            return top if "b" in mode else _fs_file.above(file, top, _fs_file.Text(top, **text))
+        except BaseException:
+            file.discard()
+            raise
 
     def cat_file(self, path: str, start: int | None = None, end: int | None = None, **kwargs: Any) -> bytes:
-        return wait(operations.cat(*self._at(path), start, end))
+        return wait(operations.cat(*self._at(path), start, end, may_block=True))
+
+    def cat(self, path: Any, recursive: bool = False, on_error: str = "raise", **kwargs: Any) -> Any:
+        paths = self.expand_path(path, recursive=recursive)
+        start, end = kwargs.get("start"), kwargs.get("end")
+        if not isinstance(path, list) and paths == [self._strip_protocol(path)]:
+            return self.cat_file(paths[0], start, end)
+        results = self.cat_ranges(paths, start, end, on_error="raise" if on_error == "raise" else "return")
+        return {name: result for name, result in zip(paths, results) if on_error == "return" or isinstance(result, bytes)}
 
     async def _cat_file(self, path: str, start: int | None = None, end: int | None = None, **kwargs: Any) -> bytes:
         return await in_loop(operations.cat(*await self._at_async(path), start, end))
@@ -289,11 +330,31 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
             raise TypeError("paths must be a list")
         starts, ends = (limit if isinstance(limit, Iterable) else [limit] * len(paths) for limit in (starts, ends))
         ranges = list(zip(paths, starts, ends, strict=True))
-        results = wait_all((operations.cat(*self._at(path), start, end) for path, start, end in ranges), self.batch_size)
-        for result in results:
-            if on_error != "return" and isinstance(result, Exception):
-                raise result
+        places: dict[str, list[int]] = {}
+        for place, path in enumerate(paths):
+            places.setdefault(path, []).append(place)
+        groups = [group for many in places.values() for group in ([many] if len(many) >= RANGES_OF_OPEN else ([one] for one in many))]
+
+        def read(group: list[int]) -> Operation[list[bytes]]:
+            path, start, end = ranges[group[0]]
+            if len(group) == 1:
+                return [(yield from operations.cat(*self._at(path), start, end, may_block=len(groups) == 1))]
+            return (yield from operations.cat_ranges(*self._at(path), [ranges[place][1:] for place in group]))
+
+        self.client._handle()  # a failure to connect is not that of one range
+        results: list[bytes | Exception] = [b""] * len(ranges)
+        for group, parts in zip(groups, wait_all(map(read, groups), self.batch_size)):
+            for at, place in enumerate(group):
+                results[place] = parts if isinstance(parts, Exception) else parts[at]
+        if on_error != "return":
+            _raise_first(results)
         return results
+
+    def pipe(self, path: Any, value: bytes | None = None, **kwargs: Any) -> None:
+        if self._intrans or not isinstance(path, dict):
+            return super().pipe(path, value, **kwargs)  # type: ignore[no-any-return]
+        stores = (operations.store(*self._at(name), [data], kwargs.get("mode") == "create") for name, data in path.items())
+        _raise_first(wait_all(stores, self.batch_size))
 
     def pipe_file(self, path: str, value: bytes, mode: str = "overwrite", **kwargs: Any) -> None:
         if self._intrans:
@@ -306,10 +367,10 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
         await in_loop(operations.store(*await self._at_async(path), [value], mode == "create"))
 
     def cp_file(self, path1: str, path2: str, **kwargs: Any) -> None:
-        wait(operations.copy(*self._at(path1), self._strip_protocol(path2)))
+        wait(operations.copy(*self._at(path1), self._absolute(path2)))
 
     async def _cp_file(self, path1: str, path2: str, **kwargs: Any) -> None:
-        await in_loop(operations.copy(*await self._at_async(path1), self._strip_protocol(path2)))
+        await in_loop(operations.copy(*await self._at_async(path1), self._absolute(path2)))
 
     def put_file(self, lpath: str, rpath: str, callback: Any = DEFAULT_CALLBACK, mode: str = "overwrite", **kwargs: Any) -> None:
         if self._intrans:
@@ -325,12 +386,65 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
     async def _get_file(self, rpath: str, lpath: str, callback: Any = DEFAULT_CALLBACK, **kwargs: Any) -> None:
         await in_loop(operations.download(*await self._at_async(rpath), lpath, callback))
 
+    # ---- many files. The blocking forms of fsspec would take them one after the other.
 
-class _CopyPlan(CurvineFileSystem):
-    """Notes which name fsspec's copy() would copy to which."""
+    def _plan(self, method: str, *args: Any, **options: Any) -> list[tuple[str, str]]:
+        plan = _Plan(client=self.client)
+        plan.pairs = []
+        getattr(AbstractFileSystem, method)(plan, *args, **options)
+        return plan.pairs
+
+    def _transfer(self, pairs: list[tuple[str, str]], move: Callable[[Handle, str, str], Operation[None]]) -> list[Exception | None]:
+        handle = self.client._handle()
+        is_ordered = len({target for _, target in pairs}) < len(pairs)  # then the last one must win
+        return wait_all((move(handle, *pair) for pair in pairs), 1 if is_ordered else min(self.batch_size, TRANSFERS))
+
+    def copy(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, on_error: str | None = None,
+             **kwargs: Any) -> None:
+        pairs = self._plan("copy", path1, path2, recursive=recursive, maxdepth=maxdepth)
+        ignores = on_error == "ignore" or (on_error is None and recursive)
+        results = self._transfer(pairs, operations.copy)
+        _raise_first(result for (source, _), result in zip(pairs, results)
+                     if not (ignores and isinstance(result, FileNotFoundError) and result.filename == source))
+
+    def get(self, rpath: Any, lpath: Any, recursive: bool = False, callback: Any = DEFAULT_CALLBACK, maxdepth: int | None = None,
+            **kwargs: Any) -> None:
+        def download(handle: Handle, path: str, local: str) -> Operation[None]:
+            with callback.branched(path, local) as child:
+                yield from operations.download(handle, path, local, child)
+            callback.relative_update(1)
+
+        if hasattr(lpath, "write"):
+            return self.get_file(rpath, lpath, callback)  # type: ignore[no-any-return]
+        pairs = self._plan("get", rpath, lpath, recursive=recursive, maxdepth=maxdepth)
+        callback.set_size(len(pairs))
+        _raise_first(self._transfer(pairs, download))
+
+    def put(self, lpath: Any, rpath: Any, recursive: bool = False, callback: Any = DEFAULT_CALLBACK, maxdepth: int | None = None,
+            **kwargs: Any) -> None:
+        def upload(handle: Handle, local: str, path: str) -> Operation[None]:
+            with callback.branched(local, path) as child:
+                yield from operations.upload(handle, local, path, kwargs.get("mode") == "create", child)
+            callback.relative_update(1)
+
+        if self._intrans:
+            return super().put(lpath, rpath, recursive, callback, maxdepth, **kwargs)  # type: ignore[no-any-return]
+        pairs = self._plan("put", lpath, rpath, recursive=recursive, maxdepth=maxdepth)
+        callback.set_size(len(pairs))
+        _raise_first(self._transfer(pairs, upload))
+
+
+class _Plan(CurvineFileSystem):
+    """Notes which name fsspec's copy(), get() or put() would copy to which."""
 
     cachable = False
     pairs: list[tuple[str, str]]
 
     def cp_file(self, path1: str, path2: str, **kwargs: Any) -> None:
-        self.pairs.append((self._strip_protocol(path1), self._strip_protocol(path2)))
+        self.pairs.append((self._absolute(path1), self._absolute(path2)))
+
+    def get_file(self, rpath: str, lpath: str, **kwargs: Any) -> None:
+        self.pairs.append((self._absolute(rpath), os.fspath(lpath)))
+
+    def put_file(self, lpath: str, rpath: str, *args: Any, **kwargs: Any) -> None:
+        self.pairs.append((lpath, self._absolute(rpath)))

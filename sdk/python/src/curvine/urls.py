@@ -36,6 +36,7 @@ _making = threading.RLock()
 _reader = _client.default
 _trusts_listings = False
 _own_listings: ContextVar[Any] = ContextVar("listings", default=None)
+_shared_looks: ContextVar[dict[str, asyncio.Future[Any]] | None] = ContextVar("looks", default=None)
 
 if not hasattr(fsspec.asyn, "reset_after_fork"):  # with an older fsspec, a forked loader would wait for its parent's event loop
     os.register_at_fork(after_in_child=fsspec.asyn.reset_lock)
@@ -145,7 +146,7 @@ class _Cached(WithService):
 
     def _own_path(self, path: str) -> str | None:
         route, ours = self._route(path)
-        return ours if route == _objects.PATH else None
+        return CurvineFileSystem._strip_protocol(":" + ours) if route == _objects.PATH else None
 
     def _own_files(self) -> CurvineFileSystem:
         return CurvineFileSystem(client=self._curvine)
@@ -208,8 +209,27 @@ def _download(client: Client, path: str, info: Info, local: str, callback: Any) 
 
 
 async def _info_now(fs: Any, path: str) -> Any:
-    with _asking_store(not _trusts_listings):
-        return await fs._info(path)
+    async def look() -> Any:
+        with _asking_store(not _trusts_listings):
+            return await fs._info(path)
+
+    if (looks := _shared_looks.get()) is None:
+        return await look()
+    if path not in looks:
+        looks[path] = asyncio.ensure_future(look())
+    return await looks[path]
+
+
+def _looking_once(usual: Any) -> Any:
+    """_cat_ranges(). All ranges of an object share one request for its identity, like the reads of an open file."""
+    @functools.wraps(usual)
+    async def method(*args: Any, **kwargs: Any) -> Any:
+        token = _shared_looks.set({})
+        try:
+            return await usual(*args, **kwargs)
+        finally:
+            _shared_looks.reset(token)
+    return method
 
 
 def _through_cache(usual: Any, downloads: bool) -> Any:
@@ -243,6 +263,8 @@ def _subclass(scheme: str, usual: Any) -> Any:
             members["_" + name] = _routed.routed(name, inner, blocking=False)
         if method and not (is_async and method is getattr(AbstractFileSystem, name, None)):  # else fsspec derives it from the coroutine
             members[name] = _routed.routed(name, method, blocking=True)
+    if inspect.iscoroutinefunction(getattr(usual, "_cat_ranges", None)):
+        members["_cat_ranges"] = _looking_once(members.get("_cat_ranges") or usual._cat_ranges)
     return type(usual)(scheme, (_Cached, usual), members)
 
 

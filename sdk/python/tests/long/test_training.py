@@ -218,4 +218,4 @@ def test_the_example_trains_from_a_bucket(bucket):
     (loss1, ratio1), (loss2, ratio2) = re.findall(r"loss (\S+), hit ratio (\S+)", done.stdout)
     assert (ratio1, ratio2) == ("0.00", "1.00")
     assert float(loss2) < float(loss1)
-    assert curvine.torch.load("cv://runs/digits/model.pt")["0.weight"].shape == torch.Size([64, 784])
+    assert curvine.torch.load("cv://digits-model.pt")["0.weight"].shape == torch.Size([64, 784])

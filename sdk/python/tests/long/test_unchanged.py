@@ -2,10 +2,8 @@
 """Each cell of the table in docs/guides/unchanged.md. A program writes to the bucket, and then reads the same URL in each of its ways."""
 import os
 import re
-import socket
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -47,23 +45,6 @@ n = [row['n'] for row in datasets.load_dataset('parquet', data_files=URL + '/t.p
 }
 CELLS = {name: {"fsspec": by_fsspec, "gateway": by_gateway} for name, by_fsspec, by_gateway in
          re.findall(r"^\| (?:Hugging Face )?`?(\w+)`? \| (.*) \| (.*) \|$", PAGE.read_text(), re.MULTILINE)}
-
-
-@pytest.fixture(scope="module")
-def gateway(cluster, tmp_path_factory):
-    key = tmp_path_factory.mktemp("gateway") / "key"
-    cluster.cv("auth", "add", key.parent.name, "--role", "read-only", "--file", key)  # another name for each module
-    access, secret = key.read_text().split()[-1].split(":")
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    with subprocess.Popen(["cv-gateway", "--set", f"gateway.listen=127.0.0.1:{port}", "--set", "gateway.http_port=0"]) as server:
-        while server.poll() is None:
-            with socket.socket() as probe:
-                if probe.connect_ex(("127.0.0.1", port)) == 0:
-                    break
-            time.sleep(0.02)
-        yield {"AWS_ENDPOINT_URL": f"http://127.0.0.1:{port}", "AWS_ACCESS_KEY_ID": access, "AWS_SECRET_ACCESS_KEY": secret}
-        server.terminate()
 
 
 @pytest.mark.parametrize("name", PROGRAMS)

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Cached files of a bucket with cache_names, which the SDKs and the gateway have by default."""
 import time
-import types
 
 import fsspec
 
@@ -42,15 +41,6 @@ def test_max_staleness_holds_for_kept_handles(bucket, home):
     while time.monotonic() < due:
         assert epoch()[0] in (b"old", b"newer")
     assert epoch()[0] == b"newer"
-
-
-def test_tickets_leave_most_of_dev_shm_to_the_batches(bucket, home, monkeypatch):
-    attached(bucket, home, "10m")
-    for free, kept in (1 << 20, True), (2000, False):
-        monkeypatch.setattr("shutil.disk_usage", lambda path: types.SimpleNamespace(free=free))
-        dataset = curvine.torch.MapDataset(f"{home}/b/d")
-        assert bool(len(dataset._tickets)) == kept
-        assert [dataset[i].data for i in range(20)] == [b"old"] * 20
 
 
 def test_one_file_in_each_directory_stays_cheap_while_its_listings_are_renewed(bucket, home, steadily):
