@@ -42,8 +42,8 @@ as_account() {
 }
 
 from_elsewhere() {
-    unshare --mount sh -c 'for dir in /etc/curvine /run/curvine /run/home; do mount -t tmpfs none $dir || exit; done; exec "$@"' - \
-        env -u CURVINE_CONFIG CURVINE_LOCAL=/nonexistent CURVINE_MASTERS="192.0.2.1:${MASTER_PORT:-8995}" "$@"
+    unshare --mount sh -ec 'for dir in /etc/curvine /run/curvine /run/home; do mount -t tmpfs none $dir; done
+        echo "cluster: {masters: [\"$0\"]}" >"$CURVINE_CONFIG"; exec "$@"' "192.0.2.1:${MASTER_PORT:-8995}" "$@"
 }
 
 start_services() {

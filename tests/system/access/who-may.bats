@@ -60,15 +60,12 @@ as_the_chart() {
 
 local_cluster() {
     local dir=/run/home/cluster
-    unset CURVINE_CONFIG
-    rm /etc/curvine/curvine.yaml
-    export CURVINE_LOCAL=$dir
-    cv local up --gateway --capacity 300MiB >exports
+    env -u CURVINE_CONFIG cv local up --dir $dir --gateway --capacity 300MiB >exports
     GATEWAY_PORT=$(sed -n 's/.*AWS_ENDPOINT_URL=.*:\([0-9]*\).*/\1/p' exports)
     MASTER_PORT=$(sed -n 's/.*listening on [0-9.]*:\([0-9]*\) and .*/\1/p' $dir/log/master.log)
+    echo "cluster: {masters: [\"127.0.0.1:$MASTER_PORT\"]}" >"$CURVINE_CONFIG" # other accounts cannot read the cluster's own
     WORKER_PORT=$(cv node list --json | jq -r '.[] | select(.role == "worker").address | sub(".*:"; "")')
     WORKER_SOCKET=$dir/run/worker.sock HTTP_PORTS=$(awk '$1 == "http_port:" { print $2 }' $dir/*.yaml | sort -u)
-    export CURVINE_MASTERS=127.0.0.1:$MASTER_PORT # other accounts cannot read the configuration
 }
 
 # ---- callers
