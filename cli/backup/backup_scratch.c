@@ -6,7 +6,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/cleanup.h"
 
 #define PREFIX   "cv-restore."
@@ -26,23 +26,13 @@ const char *backup_scratch_parent(void)
     return dir && *dir ? dir : "/var/tmp";
 }
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *at)
-{
-    return remove(path);
-}
-
-static void remove_tree(const char *path)
-{
-    (void)nftw(path, remove_entry, 4, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
-}
-
 static void remove_if_abandoned(const char *path)
 {
     struct stat st;
     int fd cleanup(closep) = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd >= 0 && fstat(fd, &st) == 0 && st.st_uid == geteuid() && faccessat(fd, MARK, F_OK, 0) == 0 &&
         flock(fd, LOCK_EX | LOCK_NB) == 0)
-        remove_tree(path);
+        file_remove_tree(path);
 }
 
 static void sweep(void)
@@ -80,6 +70,6 @@ void backup_scratch_fini(struct backup_scratch *s)
 {
     if (!*s->path)
         return;
-    remove_tree(s->path);
+    file_remove_tree(s->path);
     close_fd(s->lock_fd);
 }

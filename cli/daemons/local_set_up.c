@@ -5,7 +5,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -280,17 +279,12 @@ static int cluster_id(const char *dir, char id[UUID_STRING], bool *ret_again)
     return file_replace(AT_FDCWD, path, &(struct file_content){line, strlen(line), 0666});
 }
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
-{
-    return remove(path);
-}
-
 /* Removes a folder that an interrupted attempt has formatted. No daemon has ever run there. */
 static void remove_folder(const char *dir, const char *folder)
 {
     char path[LOCAL_DIR_MAX + 32];
     snprintf(path, sizeof(path), "%s/%.23s", dir, folder);
-    nftw(path, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
+    file_remove_tree(path);
 }
 
 struct set_up {

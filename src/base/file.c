@@ -3,6 +3,7 @@
 #include "base/file.h"
 
 #include <errno.h>
+#include <ftw.h>
 #include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
@@ -84,6 +85,16 @@ int file_replace(int dir_fd, const char *path, const struct file_content *c)
     if (r < 0 || c->exclusive)
         (void)unlinkat(dir_fd, temporary, 0);
     return r ?: sync_dir_at(dir_fd, dirname(temporary));
+}
+
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *at)
+{
+    return remove(path);
+}
+
+void file_remove_tree(const char *path)
+{
+    (void)nftw(path, remove_entry, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 }
 
 int file_replace_in(const char *dir, const char *name, const struct file_content *content)

@@ -27,5 +27,8 @@ struct file_content {
 [[nodiscard]] int file_replace(int dir_fd, const char *path, const struct file_content *content);
 [[nodiscard]] int file_replace_in(const char *dir, const char *name, const struct file_content *content);
 
+/* Removes a directory with all in it, as far as that is possible. It follows no symlink, and enters no mount. */
+void file_remove_tree(const char *path);
+
 /* Calls fsync() on a directory, so that its entries survive a power cut. */
 [[nodiscard]] int file_sync_dir(const char *dir);
