@@ -7,6 +7,8 @@
 #include <sys/ioctl.h>
 #include <sys/time.h>
 
+#include "cli/units.h"
+
 #define UNLIMITED_WIDTH 65536
 #define SECONDS_MAX     1e9
 
@@ -14,8 +16,8 @@ int top_parse_time(const char *text, uint64_t *ret_ms)
 {
     char *end;
     double seconds = strtod(text, &end);
-    if (end == text || (*end && strcmp(end, "s") != 0))
-        return parse_duration_ms(text, ret_ms);
+    if (end == text || strcmp(end, "s") != 0)
+        return parse_typed_ms(text, ret_ms);
     if (!(seconds >= 0 && seconds < SECONDS_MAX))
         return -EINVAL;
     *ret_ms = (uint64_t)(seconds * 1000);

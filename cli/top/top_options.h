@@ -8,7 +8,7 @@
 #define TOP_INTERVAL_MIN_MS 200
 #define TOP_INTERVAL_MAX_MS 10000
 
-/* Parses "500ms" or "2s". A bare number is seconds, as for top and vmstat. Errors: -EINVAL. */
+/* Parses "500ms", "2s" or "0.5s". Errors: -EINVAL. */
 int top_parse_time(const char *text, uint64_t *ret_ms);
 
 /* Reads --interval, --count and --once, if they were given. Returns a status. */

@@ -86,6 +86,7 @@ int term_start(bool colour)
         return -ENOTTY;
     unsetenv("LINES"); /* curses would keep using LINES and COLUMNS after a resize */
     unsetenv("COLUMNS");
+    setenv("TERMINFO_DIRS", ":/etc/terminfo:/lib/terminfo", 0); /* the curses of the portable archive lacks Debian's */
     if (!(screen = newterm(NULL, stdout, stdin)))
         return -ENOTTY;
     if (!*capability("cup")) {

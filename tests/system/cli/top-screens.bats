@@ -67,7 +67,7 @@ COLOUR=$'\033\\[([0-9]+;)*3[0-7]'
 }
 
 @test "a replay plays to the dead leader, and steps back from there" {
-    screen_up 80 24 cv top --replay "$TAPE" --interval 0.2
+    screen_up 80 24 cv top --replay "$TAPE" --interval 0.2s
     shows "PAUSED 8/8"
     golden 80x24-dead-leader
     keys '[' '['

@@ -137,7 +137,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
 # bats test_tags=long
 @test "the screen outlives a dead leader, and records what happened" {
     cluster_start --masters 3
-    screen_up 120 30 cv --dir "$CLUSTER" top --interval 0.2 masters
+    screen_up 120 30 cv --dir "$CLUSTER" top --interval 0.2s masters
     shows "OK  3/3 masters  1/1 workers"
 
     kill -9 "$(pid_of master)" "$(pid_of master-2)" "$(pid_of master-3)"
@@ -191,7 +191,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
 
 @test "the screen keeps the events of a leader that restarts in its term" {
     cluster_start
-    screen_up 120 30 cv --dir "$CLUSTER" top --interval 0.2 events
+    screen_up 120 30 cv --dir "$CLUSTER" top --interval 0.2s events
     shows "master leads in term"
     kill_and_start master
     until_ok 20 lines_with "master leads in term" 2
@@ -202,7 +202,7 @@ step_back_to() { screen_has yes "$1" || ! keys '['; }
     mkdir store
     cluster_start
     c backup b
-    start top cv --dir "$CLUSTER" --timeout 60s top --batch --json --interval 0.2
+    start top cv --dir "$CLUSTER" --timeout 60s top --batch --json --interval 0.2s
     until_ok 60 grep -q "master leads in term" top.log
     c local down
     rm -r "$CLUSTER"/{journal,master,worker}

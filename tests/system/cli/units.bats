@@ -39,6 +39,8 @@ mount update :/store --rw --param fence=N
 backup --every N /backups
 load -r :/store --newer N
 END
+    run -2 c top --once --interval 2
+    has "expected"
     c trash list :/work | grep /work/file
     [ "$(c trash keep :/work --json | jq '.[0].keep')" = 86400000 ]
     c mount update :/store --param max_staleness=0
