@@ -12,9 +12,9 @@ journal: {cache_bytes: 64MiB, memtable_bytes: 4MiB}
 master: {cache_bytes: 8MiB, flush_bytes: 1MiB, trash_ms: 1m}
 worker: {index_cache_bytes: 8MiB}
 END
-    CV_TEST_BOUNDS=block_files=128,block_index_memtable_bytes=1048576,block_memory_bytes=2097152,client_catalog_bytes=1048576
+    CV_TEST_BOUNDS=block_files=128,block_index_memtable_bytes=1048576,block_memory_bytes=2097152,client_catalog_bytes=1048576,history_bytes=262144
     CV_TEST_BOUNDS+=$(printf ',%s=1024' block_curve_chunks worker_{history,holders,origins,fences,routes} \
-        client_{view_inodes,view_names,cached_opens,blocks} cvfs_{nodes,plain})
+        client_{view_inodes,view_names,cached_opens,blocks} cvfs_{nodes,plain} sync_rows master_drops meta_fresh)
     export CV_TEST_BOUNDS CV_TEST_DEFAULTS=$PWD/small.yaml
     s3_start direct behind
     cluster_start --capacity 256MiB
