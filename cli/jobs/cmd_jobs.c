@@ -133,7 +133,9 @@ static int show(struct cli *cli, struct curvine *cv, struct job_record *record)
     out_number(o, j.now.unchanged);
     out_number(o, j.now.deleted);
     out_number(o, j.missing);
-    out_text_of(o, j.state == JOB_PARTIAL ? TEXT("the cache did not keep all files") : j.reason);
+    out_text_of(o, j.state != JOB_PARTIAL ? j.reason
+                   : j.now.busy           ? TEXT("some files were in use")
+                                          : TEXT("the cache did not keep all files"));
     if (j.notes || cli->form != OUT_TABLE)
         out_nest(o, j.flags & JOB_DRY_RUN ? "planned" : "failures", take(notes));
     if (sorted.has_others && sorted.others == dropped)

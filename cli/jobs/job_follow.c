@@ -205,7 +205,8 @@ static void remark(struct progress *p, const struct rec_job *job, uint64_t space
     if (t->pinned_bytes)
         progress_note(p, "%s kept: it is pinned, until cv unpin", format_size(t->pinned_bytes, size, sizeof(size)));
     if (t->busy)
-        progress_note(p, "%llu files are in use and were kept in part", (unsigned long long)t->busy);
+        progress_note(p, "%llu files are in use and were kept in part; repeat the command later",
+                      (unsigned long long)t->busy);
 }
 
 /* ---- following ------------------------------------------------------------------------------------------------------------------------------ */

@@ -213,7 +213,9 @@ static void pass_ended(struct rec_job *job, enum job_pass_kind next)
         job->now.moved_bytes += job->settled.moved_bytes;
     }
     if (job->error || next == JOB_PASS_WORK || (!job->id && job->kind != JOB_FREE)) {
-        job->state = job->error || job->now.failed ? JOB_FAILED : job->missing ? JOB_PARTIAL : JOB_DONE;
+        job->state = job->error || job->now.failed   ? JOB_FAILED
+                     : job->missing || job->now.busy ? JOB_PARTIAL
+                                                     : JOB_DONE;
         return;
     }
     job->pass = next == JOB_PASS_MEND && job->mends++ < MENDS_MAX ? JOB_PASS_MEND : JOB_PASS_CHECK;

@@ -7,6 +7,7 @@
  * even if the object has. So in such attachments, a second pass of free refreshes the metadata of the known files.
  */
 #include "attachment/attachment_staleness.h"
+#include "base/backoff.h"
 #include "base/bytes.h"
 #include "client/rpc/client_query.h"
 #include "client/tree/tree_walk.h"
@@ -15,6 +16,11 @@
 #include "wire/objects.h"
 
 #define BATCH_MS 120000
+
+/* A block is busy while it is being fetched or sent. A batch waits about three seconds for that to end. */
+#define BUSY_TRIES      8
+#define BUSY_FIRST_US   20000
+#define BUSY_LONGEST_US 1000000
 
 static bool never_expires(const struct rec_attachment *a)
 {
@@ -74,10 +80,19 @@ static void add_unpinned(uint64_t worker, const void *response, void *arg)
     sum->bytes += a->bytes;
 }
 
+static int call_workers(struct job_pass *p, struct text inodes, struct rec_job_counters *sum)
+{
+    const bool unpin = p->began.job.kind == JOB_UNPIN;
+    struct job_call c cleanup(job_call_fini) =
+        unpin ? (struct job_call){MSG_unpin, &(struct msg_unpin){inodes}, &(struct msg_unpin_response){}}
+              : (struct job_call){MSG_free, &(struct msg_free){inodes}, &(struct msg_free_response){}};
+    c.timeout_ms = BATCH_MS;
+    return job_workers_call_all(p, &c, unpin ? add_unpinned : add_freed, sum);
+}
+
 static int free_batch(void *pass, struct job_item **items, unsigned n)
 {
     struct job_pass *p = pass;
-    const bool unpin = p->began.job.kind == JOB_UNPIN;
     uint8_t packed[JOB_BATCH_MAX][sizeof(uint64_t)];
     for (unsigned i = 0; i < n; i++) {
         put_le64(packed[i], items[i]->inode);
@@ -85,12 +100,13 @@ static int free_batch(void *pass, struct job_item **items, unsigned n)
             p->next = JOB_PASS_MEND;
     }
     const struct text inodes = {(char *)packed, n * (uint32_t)sizeof(packed[0])};
-    struct job_call c cleanup(job_call_fini) =
-        unpin ? (struct job_call){MSG_unpin, &(struct msg_unpin){inodes}, &(struct msg_unpin_response){0}}
-              : (struct job_call){MSG_free, &(struct msg_free){inodes}, &(struct msg_free_response){0}};
-    struct rec_job_counters sum = {0};
-    c.timeout_ms = BATCH_MS;
-    int r = job_workers_call_all(p, &c, unpin ? add_unpinned : add_freed, &sum);
+    struct rec_job_counters sum = {};
+    int r = call_workers(p, inodes, &sum);
+    for (unsigned tries = 0; r == 0 && sum.busy && tries < BUSY_TRIES; tries++) {
+        usleep((useconds_t)backoff_pause(BUSY_FIRST_US, tries, BUSY_LONGEST_US));
+        sum = (struct rec_job_counters){.bytes = sum.bytes};
+        r = call_workers(p, inodes, &sum);
+    }
     job_run_count(p->run, items[0], &sum);
     return r;
 }

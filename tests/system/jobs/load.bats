@@ -215,6 +215,26 @@ refused() {
     c umount -y :/many
 }
 
+@test "cv free fails while it has to keep a file that is being fetched" {
+    s3_start
+    head -c $((3 << 20)) /dev/urandom >file
+    s3_put bucket file file
+    s3_proxy --path /file --rules "$PWD/rules"
+    c mount s3://bucket :/held --param endpoint="$s3_proxy_endpoint" "${s3_params[@]:2}"
+    echo --method GET --stall 1000 >rules
+    start reader cv --dir "$CLUSTER" fs get :/held/file copy
+    until_ok 20 grep -q hurt proxy.log
+    run -1 c free :/held/file
+    has "1 files are in use"
+    rm rules
+    stop proxy KILL
+    start proxy "$CV_ROOT/tests/s3/fault-proxy" --listen "${s3_proxy_endpoint##*:}" --to "$s3_port"
+    wait "${started[reader]}"
+    c free :/held/file
+    [ "$(cached :/held/file)" = "1 0 $((3 << 20)) 0" ]
+    c umount -y :/held
+}
+
 @test "cache refuses writes; scratch and fs keep what is written, also after cv free" {
     local mode
     mkdir src
