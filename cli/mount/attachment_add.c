@@ -190,6 +190,8 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
     while ((r = query_leader(cli, cv, a, &body, &response)) < 0 &&
            store_keys_find_way(&a->params, a->uri, r, response.reason))
         cli_say(cli, TEXT_FMT "\nretrying with this shell's settings\n", TEXT_ARG(response.reason));
+    if (r == -EBUSY && is_attached(cli, cv, a, &status)) /* another host was faster */
+        return status;
     if (r == IS_ROOT)
         return cli_usage(cli, "':/' itself cannot be an attachment: choose a directory of it, such as :/data");
     if (cli->form == OUT_TABLE)
