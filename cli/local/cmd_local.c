@@ -11,11 +11,9 @@
 #include "base/printable.h"
 #include "cli/daemons/local.h"
 #include "cli/host/process.h"
+#include "cli/local/local_down.h"
 #include "cli/mount/mount.h"
-#include "cli/mount/unmount.h"
 #include "cli/rpc/unsaved.h"
-
-#define DOWN_MS 60000
 
 static int find_dir(struct cli *cli, char *dir, size_t size)
 {
@@ -58,36 +56,14 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
 
 /* ---- down -------------------------------------------------------------------------------------------------------------------- */
 
-struct leaving {
-    struct cli *cli;
-    enum unmount_how how;
-    int status;
-};
-
-static int unmount_one(const struct host_mount *m, pid_t pid, void *arg)
-{
-    struct leaving *l = arg;
-    l->status = unmount_here(l->cli, m->point, m, l->how);
-    if (l->status == CLI_OK)
-        print_text(stderr, "%-8s unmounted\n", m->point);
-    return l->status == CLI_OK ? 1 : -EBUSY; /* the list of mounts has changed, so the caller starts again */
-}
-
-/* Unmounts while the cluster still runs, so that the mounts' writes reach it. */
 static int unmount_all(struct cli *cli, const char *dir, enum unmount_how how)
 {
-    struct leaving l = {.cli = cli, .how = how};
-    char point[4096];
-    pid_t pid;
-    while (local_each_mount(dir, unmount_one, &l) == 1)
-        ;
-    while (l.status == CLI_OK && (pid = local_hidden_mount(dir, point, sizeof(point))))
-        l.status = unmount_elsewhere(cli, point, pid, how);
-    if (l.status != CLI_OK)
+    const int status = local_unmount_all(cli, dir, how);
+    if (status != CLI_OK)
         cli_say(
             cli,
             "cv local down: nothing was stopped\n  try: cv local down --force (programs that use the mounts fail)\n");
-    return l.status;
+    return status;
 }
 
 /* Stops the daemons of a local cluster whose directory was deleted. It removes the mounts only if the configuration is
@@ -98,7 +74,8 @@ static int stop_deleted(struct cli *cli, const char *dir, enum unmount_how how)
     unsigned stopped = 0;
     local_config(dir, 1, config, sizeof(config));
     int status = access(config, F_OK) < 0 ? unmount_all(cli, dir, how) : CLI_OK;
-    status = status ?: local_stop_leftovers(cli, dir, clock_ns() + cli_timeout_ms(cli, DOWN_MS) * NS_PER_MS, &stopped);
+    status =
+        status ?: local_stop_leftovers(cli, dir, clock_ns() + cli_timeout_ms(cli, LOCAL_DOWN_MS) * NS_PER_MS, &stopped);
     return status != CLI_OK || stopped ? status
                                        : cli_fail(cli, -ENOENT, "which one? --dir DIR", "no cluster in '%s'", dir);
 }
@@ -115,7 +92,6 @@ int cmd_local_down(struct cli *cli, int argc, char **argv)
     status = unmount_all(cli, dir, how);
     if (status != CLI_OK)
         return status;
-    uint64_t until = clock_ns() + cli_timeout_ms(cli, DOWN_MS) * NS_PER_MS;
     struct local_daemon daemons[LOCAL_DAEMONS_MAX];
     unsigned n = local_daemons(dir, daemons), running = 0;
     for (unsigned i = 0; i < n; i++)
@@ -123,16 +99,7 @@ int cmd_local_down(struct cli *cli, int argc, char **argv)
     cli->dir = dir;
     if (running)
         cli_say_unsaved(cli, ":/", "keep the cluster's directory; to save them: cv local up, then cv sync flush");
-    while (n-- > 0) {
-        const struct local_daemon *d = &daemons[n];
-        pid_t pid = local_pid(dir, d);
-        int r = pid ? process_stop(pid, until) : 0;
-        if (r < 0)
-            return cli_fail(cli, r, "it is still stopping; see its log, or kill it: nothing acknowledged is lost",
-                            "stop %s (pid %d)", d->program, (int)pid);
-        fprintf(stderr, pid ? "%-10s stopped\n" : "%-10s did not run\n", d->name);
-    }
-    return CLI_OK;
+    return local_stop(cli, dir);
 }
 
 /* ---- status ------------------------------------------------------------------------------------------------------------------ */

@@ -15,8 +15,7 @@
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
-/* Returns whether two URIs are equal, ignoring final slashes. */
-static bool same_uri(struct text a, struct text b)
+bool attachment_same_uri(struct text a, struct text b)
 {
     while (a.n && a.p[a.n - 1] == '/')
         a.n--;
@@ -32,14 +31,14 @@ bool attachment_needs_other_path(struct curvine *cv, const char *uri, const char
     if (cli_attachment_list(cv, &body, &list) < 0) /* attachment_add() reports this failure */
         return false;
     rec_for_each (attachment, m, &list.attachments)
-        if (text_equal(m.path, text_of(same_uri(m.uri, text_of(uri)) ? other : path)))
+        if (text_equal(m.path, text_of(attachment_same_uri(m.uri, text_of(uri)) ? other : path)))
             return true;
     return false;
 }
 
 static int check_store(struct cli *cli, const struct attachment *a, const struct rec_attachment *m)
 {
-    if (!same_uri(m->uri, text_of(a->uri))) {
+    if (!attachment_same_uri(m->uri, text_of(a->uri))) {
         const struct text there = m->uri.n ? m->uri : TEXT("scratch space");
         cli_say(cli, "cv %s: ':%s' is " TEXT_FMT " already, not %s (EBUSY)\n  try: cv mount %s :/OTHER%s\n",
                 cli->command->name, a->path, TEXT_ARG(there), *a->uri ? a->uri : "scratch space",

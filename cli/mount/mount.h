@@ -31,6 +31,9 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a);
 /* As attachment_add(), for the case that m already exists at a->path. On success a->mode is the mode of m. */
 int attachment_reuse(struct cli *cli, struct curvine *cv, struct attachment *a, const struct rec_attachment *m);
 
+/* Returns whether two URIs are equal, ignoring final slashes. */
+bool attachment_same_uri(struct text a, struct text b);
+
 /* Returns whether `uri` should be attached at `other` instead of `path`: another URI is attached at `path`, or this URI
  * is already attached at `other`. */
 bool attachment_needs_other_path(struct curvine *cv, const char *uri, const char *path, const char *other);
