@@ -96,6 +96,7 @@ Building
   all         the programs and libcurvine, into build/ (the default)
   quickstart  build, start a cluster and mount a sample
   install     install below PREFIX (/usr/local)
+  portable    one archive and one wheel for any Linux, into build/portable/dist
   deb, rpm    packages, into build/deb or build/rpm
   release     all packages, in signed repositories (KEY=your key in gpg)
   site        the manual with a search, into build/site

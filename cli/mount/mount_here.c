@@ -124,9 +124,9 @@ static bool in_path(const char *program)
 static int host_check(struct cli *cli)
 {
     if (access("/dev/fuse", F_OK) < 0)
-        return cli_fail(cli, -errno,
-                        "modprobe fuse; in a container: run it with --device /dev/fuse --cap-add SYS_ADMIN",
-                        "this host has no /dev/fuse, so nothing can be mounted; cv fs works without");
+        return cli_fail(
+            cli, -errno, "modprobe fuse; in a container: run it with --device /dev/fuse --cap-add SYS_ADMIN",
+            "this host has no /dev/fuse, so nothing can be mounted; cv fs, the SDKs and the gateway work without");
     if (access("/dev/fuse", R_OK | W_OK) < 0)
         return cli_fail(cli, -errno, "chmod 666 /dev/fuse, its usual mode, or ask your administrator", "/dev/fuse");
     if (geteuid() != 0 && !in_path("fusermount3"))

@@ -20,6 +20,7 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
+#include "base/old_glibc.h"
 
 #define WAIT_MS 1000
 

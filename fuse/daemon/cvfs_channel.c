@@ -16,6 +16,7 @@
 #include "base/error.h"
 #include "base/host.h"
 #include "base/log.h"
+#include "base/old_glibc.h"
 #include "base/thread.h"
 #include "fuse/daemon/cvfs_daemon.h"
 #include "fuse/ops/cvfs_splice.h"

@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 
 #include "base/cleanup.h"
+#include "base/old_glibc.h"
 
 #define NAME      "cv-sentry"
 #define ENDING_MS 1000 /* the time that the supervisor's other threads get to end */

@@ -4,7 +4,7 @@ py     := $(CURDIR)/build/python
 py_bin := $(py)/venv/bin
 
 ##@ Python
-.PHONY: python-wheel python-install python-check python-test python-long python-tools python-free sdk-portable sdk-versions lint-python
+.PHONY: python-wheel python-install python-check python-test python-long python-tools python-free launchers portable sdk-versions lint-python
 # This file changes only when the interpreter does. A venv that depends on it is then made anew.
 $(py)/interpreter: FORCE
 	@mkdir -p $(@D)
@@ -17,9 +17,9 @@ $(py)/venv/ready: sdk/python/requirements-dev.txt $(py)/interpreter
 	@touch $@
 
 # The wheel brings its libraries, except OpenSSL: Python has that already, and the system keeps it up to date.
-python-wheel: $(py)/venv/ready build/lib/libcurvine.a ## a wheel of the Python package, into build/python/dist
+python-wheel: $(py)/venv/ready build/lib/libcurvine.a ## a wheel of the Python package without cv, into build/python/dist
 	@rm -rf $(py)/plain $(py)/dist sdk/python/build
-	+$(Q)$(py_bin)/pip wheel -q --disable-pip-version-check --no-build-isolation --no-deps -w $(py)/plain ./sdk/python
+	+$(Q)CURVINE_LIB_DIR=build/lib $(py_bin)/pip wheel -q --disable-pip-version-check --no-build-isolation --no-deps -w $(py)/plain ./sdk/python
 	$(Q)PATH=$(py_bin):$$PATH auditwheel repair --exclude 'libssl.so*' --exclude 'libcrypto.so*' -w $(py)/dist $(py)/plain/*.whl \
 	    2> $(py)/auditwheel.log || { cat $(py)/auditwheel.log; exit 1; }
 
@@ -51,13 +51,17 @@ python-free: build/lib/libcurvine.a $(if $(CV_BIN),,$(programs)) ## install and 
 	    $$(grep -E '^(fsspec|pandas|pyarrow|pytest|requests|s3fs)=' sdk/python/requirements-dev.txt)
 	$(Q)cd $(py) && CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) PYTHON_GIL=0 free/bin/python -B -m pytest -q -p no:cacheprovider $(CURDIR)/sdk/python/tests
 
-sdk-portable: $(py)/venv/ready java-jar ## a wheel and a jar for glibc 2.28, into build/portable/dist; needs micromamba
-	+$(Q)sdk/portable
+launchers: python-wheel $(if $(CV_BIN),,$(programs)) ## cv run under Slurm and Open MPI; as root
+	packaging/deps.sh launch
+	@CV_PYTHON=$$(sdk/python/tests/long/install $(py)/dist/*.whl) $(run_alone) tests/external/sdk/launchers.bats
 
-sdk-versions: sdk-portable $(if $(CV_BIN),,$(programs)) ## those two with glibc 2.28, and the wheel with the oldest versions that it supports
-	@$(run_alone) tests/external/sdk/versions.bats
+portable: $(py)/venv/ready java-jar ## an archive, a wheel and a jar for glibc 2.28, into build/portable/dist; needs micromamba
+	+$(Q)packaging/portable
+
+sdk-versions: portable $(if $(CV_BIN),,$(programs)) ## those three with glibc 2.28 and on a bare host, and the wheel with the oldest versions that it supports
+	@$(run_alone) tests/external/sdk/versions.bats tests/external/sdk/portable.bats
 
 lint-python: $(py)/venv/ready ## flake8 and mypy find nothing in the Python package
-	$(Q)$(py_bin)/flake8 --extend-exclude=build --filename='*.py,*.pyi' --per-file-ignores='*.pyi:E301,E302,E305,E704' sdk/python
+	$(Q)$(py_bin)/flake8 --extend-exclude=build --filename='*.py,*.pyi,*/scripts/cv' --per-file-ignores='*.pyi:E301,E302,E305,E704' sdk/python
 	$(Q)cd sdk/python && $(py_bin)/mypy --strict --no-error-summary --cache-dir $(py)/mypy src/curvine examples/train.py
 	$(Q)cd sdk/python && MYPYPATH=src:../../tests/external/gateway $(py_bin)/mypy --strict --no-error-summary --cache-dir $(py)/mypy ../../tests/stress/campaign

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Builds libcurvine.a with the project's Makefile and links it into the extension."""
+"""Builds libcurvine.a and the programs with the project's Makefile. The extension gets the first, and curvine/bin the others."""
 import os
 import re
 import subprocess
@@ -11,7 +11,8 @@ from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
 ROOT = Path(__file__).resolve().parents[2]
-GIVEN = os.environ.get("CURVINE_LIB_DIR")  # with a libcurvine.a that is built already
+GIVEN = os.environ.get("CURVINE_LIB_DIR")  # with a libcurvine.a that is built already; the package then has no programs
+PROGRAMS = [] if GIVEN else [f"build/bin/{path.stem.replace('_', '-')}" for path in ROOT.glob("bin/*.c")]
 LIBRARY = f"{GIVEN or 'build/lib'}/libcurvine.a"
 STABLE_ABI = sys.version_info >= (3, 11) and not sysconfig.get_config_var("Py_GIL_DISABLED")  # see native.c
 if not (ROOT / "client/curvine.h").exists():
@@ -29,14 +30,18 @@ class BuildWithLibrary(build_ext):
 
     def run(self):
         jobs = [] if "MAKELEVEL" in os.environ else [f"-j{len(os.sched_getaffinity(0))}"]
-        if not GIVEN and subprocess.run(["make", "-C", ROOT, *jobs, LIBRARY]).returncode:
+        if not GIVEN and subprocess.run(["make", "-C", ROOT, *jobs, LIBRARY, *PROGRAMS]).returncode:
             raise SystemExit(f"curvine: libcurvine did not build. To install what it needs: make -C {ROOT} deps")
         super().run()
         self.copy_file("src/curvine-urls.pth", self.build_lib)
+        for program in PROGRAMS:
+            self.mkpath(f"{self.build_lib}/curvine/bin")
+            subprocess.run(["install", "--strip", ROOT / program, f"{self.build_lib}/curvine/bin"], check=True)
 
 
 setup(
     version=field("Makefile", r"^VERSION := (\S+)"),
+    scripts=["scripts/cv"] if PROGRAMS else [],
     cmdclass={"build_ext": BuildWithLibrary},
     options={"bdist_wheel": {"py_limited_api": "cp310"} if STABLE_ABI else {}},
     ext_modules=[

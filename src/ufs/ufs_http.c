@@ -357,8 +357,24 @@ static bool set_up_body(struct ufs_transfer *t, const struct ufs_http_request *q
 
 /* Sets libcurl's options for the connection. We use HTTP/1.1, because HTTP/2 would put all requests on one connection,
  * and stores limit the rate of each connection. */
+const char *ufs_http_ca_file(const char *given)
+{
+    static const char *const files[] = {
+        "/etc/ssl/certs/ca-certificates.crt",                /* Debian, Ubuntu, Arch, Alpine */
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", /* RHEL, Fedora, Amazon Linux */
+        "/etc/ssl/ca-bundle.pem",                            /* SUSE */
+    };
+    if (given && *given)
+        return given;
+    for (size_t i = 0; i < array_size(files); i++)
+        if (access(files[i], R_OK) == 0)
+            return files[i];
+    return NULL;
+}
+
 static void set_up_connection(CURL *e, const struct ufs_http *h)
 {
+    const char *ca_file = ufs_http_ca_file(h->ca_file);
     curl_easy_setopt(e, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     curl_easy_setopt(e, CURLOPT_USERAGENT, CLUSTER_USER_AGENT);
     curl_easy_setopt(e, CURLOPT_NOSIGNAL, 1L);
@@ -367,8 +383,8 @@ static void set_up_connection(CURL *e, const struct ufs_http *h)
     curl_easy_setopt(e, CURLOPT_CONNECTTIMEOUT_MS, 10000L);
     if (*h->proxy)
         curl_easy_setopt(e, CURLOPT_PROXY, h->proxy);
-    if (h->ca_file)
-        curl_easy_setopt(e, CURLOPT_CAINFO, h->ca_file);
+    if (ca_file)
+        curl_easy_setopt(e, CURLOPT_CAINFO, ca_file);
     if (h->insecure) {
         curl_easy_setopt(e, CURLOPT_SSL_VERIFYPEER, 0L);
         curl_easy_setopt(e, CURLOPT_SSL_VERIFYHOST, 0L);

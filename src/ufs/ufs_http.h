@@ -37,6 +37,10 @@ int ufs_http_new(struct loop *loop, const struct ufs_http_options *o, struct ufs
 /* Writes the hosts that need no proxy, in libcurl's syntax: the local host, and those of `proxy` or of the environment.
  * The list is truncated to `size`. */
 void ufs_http_no_proxy(struct ufs_proxy proxy, char *out, size_t size);
+
+/* Returns the file of trusted certificates: `given`, unless that is NULL or empty, or else the host's. The libcurl of
+ * the portable archive does not know where a host has them. NULL: the host has none at a usual place. */
+const char *ufs_http_ca_file(const char *given);
 /* Returns the environment variable that names a proxy for this URL ("": one with https://), or NULL. */
 const char *ufs_http_proxy_variable(const char *url);
 

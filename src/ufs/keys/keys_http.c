@@ -67,8 +67,9 @@ static void set_up(CURL *e, const struct keys_request *q, struct curl_slist *hea
         curl_easy_setopt(e, CURLOPT_PROXY, "");
     else if (q->proxy.url && *q->proxy.url)
         curl_easy_setopt(e, CURLOPT_PROXY, q->proxy.url);
-    if (q->ca_file && *q->ca_file)
-        curl_easy_setopt(e, CURLOPT_CAINFO, q->ca_file);
+    const char *ca_file = ufs_http_ca_file(q->ca_file);
+    if (ca_file)
+        curl_easy_setopt(e, CURLOPT_CAINFO, ca_file);
     curl_easy_setopt(e, CURLOPT_SSL_VERIFYPEER, q->insecure ? 0L : 1L);
     curl_easy_setopt(e, CURLOPT_SSL_VERIFYHOST, q->insecure ? 0L : 2L);
     if (q->form)

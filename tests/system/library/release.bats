@@ -46,7 +46,7 @@ setup_file() {
     program tests/external/kubernetes/install 'echo bin'
     program bin/micromamba '[ "$LACKS" != micromamba ]'
     program bin/make '[ $1 != go-deps ] || exec test "$LACKS" != go
-        mkdir -p build/portable/dist; touch build/portable/dist/curvine-{1.0-abi3.whl,hadoop-1.0.jar}'
+        mkdir -p build/portable/dist; touch build/portable/dist/curvine-{1.0-abi3.whl,1.0-linux.tar.gz,hadoop-1.0.jar}'
     program bin/buildah 'touch "$(cut -d: -f2 <<<"$4")"'
     program bin/helm 'touch "$3/curvine-${CHART:-1.0}.tgz"'
     git add .
@@ -111,7 +111,7 @@ own_apt() { # RELEASE
     gpg --verify SHA256SUMS{.asc,}
     run -0 sha256sum --check SHA256SUMS
     [ ${#lines[@]} = "$(find . -type f -not -name 'SHA256SUMS*' | wc -l)" ]
-    for ending in deb rpm whl jar tar tgz; do has ".$ending: OK"; done
+    for ending in deb rpm whl gz jar tar tgz; do has ".$ending: OK"; done
 }
 
 @test "a wrong key, a missing tool, a part of another version or a changed checkout makes no release" {

@@ -8,6 +8,7 @@
 #include <sys/mman.h>
 
 #include "base/cleanup.h"
+#include "base/old_glibc.h"
 #include "base/random.h"
 
 int block_generations_new(struct block_generations **ret)
