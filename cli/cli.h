@@ -182,6 +182,9 @@ int cli_help_parameters(struct cli *cli, const char *scheme);
 /* Appends the manual page cv(1). Errors: -ENOMEM. */
 int cli_man_page(struct buf *out);
 
+/* Returns whether the command's arguments are another program's command line. */
+bool cli_has_program(const struct cli_command *c);
+
 /* Returns the command of this name, or NULL. */
 const struct cli_command *cli_command_named(const char *name);
 

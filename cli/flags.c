@@ -213,11 +213,20 @@ static int take_letter(struct cli *cli, int letter, bool after_digit)
     return take_own(cli, (struct flag){own, NULL, min(before, UINT64_MAX / 10 - 1) * 10 + (uint64_t)(letter - '0')});
 }
 
+bool cli_has_program(const struct cli_command *c)
+{
+    for_each_row (row, c->flags)
+        if (row->has_program)
+            return true;
+    return false;
+}
+
 bool cli_read_flags(struct cli *cli, int *argc, char ***argv, int *ret_status)
 {
     /* If the option string begins with '-' or '+', getopt_long() leaves the words in their order. So optind is the word
      * that it reads next. */
-    struct grammar g = {.letters = {cli->command && !getenv("POSIXLY_CORRECT") ? '-' : '+', ':'}};
+    const bool mixes = cli->command && !cli_has_program(cli->command) && !getenv("POSIXLY_CORRECT");
+    struct grammar g = {.letters = {mixes ? '-' : '+', ':'}};
     char **words = *argv;
     int status = GO_ON, n = 0;
     if (cli->command)
@@ -257,7 +266,7 @@ static int check_arguments(struct cli *cli, int argc, char **argv)
     const char *advice = cli_argument_advice(cli->command);
     if (argc && !*cli->command->args)
         return cli_usage(cli, "takes no arguments%s%s", advice ? "; " : "", advice ?: "");
-    for (int i = 0; i < argc; i++)
+    for (int i = 0; i < argc && !cli_has_program(cli->command); i++)
         if (url_has_password(argv[i])) /* messages, logs and the records of jobs would repeat it */
             return cli_usage(cli, "a URL has a password: give it as a parameter, which cv help parameters lists");
     return CLI_OK;

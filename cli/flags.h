@@ -33,9 +33,10 @@ struct flag_row {
     /* For a flag that shares its letter with a global flag: returns whether a value is meant for this flag. Other
      * values go to the global flag. */
     bool (*owns)(const char *value);
-    bool once;     /* the flag must not be repeated */
-    bool digits;   /* a bare number such as "-25" sets this flag, as in head -25 */
-    bool one_dash; /* all long flags of this command also work with one dash */
+    bool once;        /* the flag must not be repeated */
+    bool digits;      /* a bare number such as "-25" sets this flag, as in head -25 */
+    bool one_dash;    /* all long flags of this command also work with one dash */
+    bool has_program; /* the first argument ends the flags: the arguments are another program's command line */
 };
 #define for_each_row(row, table) for (const struct flag_row *row = (table); row->letters; row++)
 

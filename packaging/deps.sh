@@ -1,5 +1,5 @@
 #!/bin/sh
-# Install what packaging/deps.list names, with apt or dnf. Usage: deps.sh build|check|all|java|gateway|tables|suites|bench|lab|lab-all|kubernetes|kernels|release
+# Install what packaging/deps.list names, with apt or dnf. Usage: deps.sh build|check|all|java|gateway|tables|suites|bench|lab|lab-all|kubernetes|kernels|launch|release
 # "build" leaves out what only tests and checks need; "lab" is what booting hosts takes besides, "lab-all" all of "make lab". Does nothing (and needs no root) when all is there.
 set -eu
 list=$(dirname "$0")/deps.list
@@ -17,7 +17,8 @@ lab-all) kinds='lab|pack|sign' ;;
 kubernetes) kinds='lab|kube|image' ;;
 release) kinds='lib|tool|lab|sign|image|wheel' ;;
 kernels) kinds='guest' ;;
-*) echo "usage: $0 build|check|all|java|gateway|tables|suites|bench|lab|lab-all|kubernetes|kernels|release" >&2; exit 2 ;;
+launch) kinds='launch' ;;
+*) echo "usage: $0 build|check|all|java|gateway|tables|suites|bench|lab|lab-all|kubernetes|kernels|launch|release" >&2; exit 2 ;;
 esac
 
 if command -v apt-get >/dev/null 2>&1; then column=2

@@ -1,6 +1,6 @@
 ##@ Checking
 # CONTRIBUTING.md says what to run after which kind of change.
-long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model ranks growth triples suites upgrade released-tests power lab lab-packages lab-one-host lab-ipv6 lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long python-tools python-free sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads thresholds unit-threads san-long lint-cppcheck clang-all
+long_parts := bats-long accept accept-failover accept-faults accept-mounts accept-history accept-bucket model ranks growth triples suites upgrade released-tests power lab lab-packages lab-one-host lab-ipv6 lab-services lab-ansible lab-second-day lab-rpm kernels processors kubernetes kubernetes-nodes hdfs s3-servers clouds clouds-model gateway tables engines python-long python-tools python-free launchers sdk-versions java tpch rust datafusion fuzz sim soak soak-bytes campaign-long campaign-threads thresholds unit-threads san-long lint-cppcheck clang-all
 # With CV_PURE_APART, check-merge and san leave to "make pure" what it runs.
 sim_check := $(if $(CV_PURE_APART),,sim-check)
 .PHONY: check check-merge programs-build check-build check-long long-status servers unit-first bats-first

@@ -53,7 +53,9 @@ static unsigned count_configs(const char *dir, unsigned most, typeof(local_confi
 
 unsigned local_masters(const char *dir)
 {
-    return count_configs(dir, LOCAL_MASTERS_MAX, local_config);
+    char path[LOCAL_DIR_MAX + 32];
+    snprintf(path, sizeof(path), "%s/" LOCAL_NO_MASTER, dir);
+    return access(path, F_OK) == 0 ? 0 : count_configs(dir, LOCAL_MASTERS_MAX, local_config);
 }
 
 unsigned local_workers(const char *dir)
@@ -80,18 +82,6 @@ unsigned local_daemons(const char *dir, struct local_daemon ret[LOCAL_DAEMONS_MA
 
 /* ---- starting ------------------------------------------------------------------------------------------------------------- */
 
-/* Returns whether the process runs this program. A stored pid may belong to another process by now. */
-static bool is_program(pid_t pid, const char *program)
-{
-    char path[64], name[64] = "";
-    snprintf(path, sizeof(path), "/proc/%d/comm", (int)pid);
-    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
-    if (pid <= 0 || fd < 0 || read(fd, name, sizeof(name) - 1) <= 0)
-        return false;
-    name[strcspn(name, "\n")] = '\0';
-    return strcmp(name, program) == 0;
-}
-
 /* Returns the pid of the worker that listens on its unix socket, or 0. The lock file cannot identify a worker whose
  * first data directory is gone. */
 static pid_t listener_of(const char *dir, const struct local_daemon *d)
@@ -114,7 +104,7 @@ struct gateway_search {
 static int if_gateway(pid_t pid, const char *const *argv, void *arg)
 {
     struct gateway_search *s = arg;
-    if (argv[0] && argv[1] && argv[2] && strcmp(argv[2], s->config) == 0 && is_program(pid, "cv-gateway"))
+    if (argv[0] && argv[1] && argv[2] && strcmp(argv[2], s->config) == 0 && process_is_program(pid, "cv-gateway"))
         s->pid = pid;
     return !s->pid;
 }
@@ -137,7 +127,7 @@ pid_t local_pid(const char *dir, const struct local_daemon *d)
     snprintf(path, sizeof(path), "%s/%s", dir, d->name);
     if (dir_lock_holder(path, &holder) <= 0)
         holder = strcmp(d->program, "cv-worker") == 0 ? listener_of(dir, d) : 0;
-    return holder && is_program(holder, d->program) ? holder : 0;
+    return holder && process_is_program(holder, d->program) ? holder : 0;
 }
 
 /* Returns whether a worker's data directory inside the cluster's directory is empty. A directory on another disk does
@@ -220,8 +210,8 @@ static int if_left_over(pid_t pid, const char *const *argv, void *arg)
 {
     struct leftover *l = arg;
     char config[PATH_MAX];
-    if (!argv[1] || strcmp(argv[1], "--config") != 0 || !argv[2] || *argv[2] != '/' || !is_program(pid, l->program) ||
-        !resolve(argv[2], config))
+    if (!argv[1] || strcmp(argv[1], "--config") != 0 || !argv[2] || *argv[2] != '/' ||
+        !process_is_program(pid, l->program) || !resolve(argv[2], config))
         return true;
     *strrchr(config, '/') = '\0';
     if (strcmp(config, l->dir) == 0 && access(argv[2], F_OK) < 0 && shares_with_us(pid, "ns/mnt") &&

@@ -13,16 +13,21 @@
  * With --masters N there are N journals and masters; those of node k > 1 have curvine-k.yaml, journal-k, master-k,
  * run-k. With --workers N, worker k > 1 has worker-k and worker-k.yaml, and each counts as a separate host. With
  * --gateway there are gateway.yaml, and s3.key for its clients.
+ *
+ * Each host of cv run has such a directory. All but the first have the file DIR/no-master, and only a worker.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <sys/types.h>
 
+#include "auth/auth_key.h"
+#include "base/uuid.h"
 #include "cli/cli.h"
 #include "cli/host/mounts.h"
 
 #define LOCAL_DIR_MAX     CONFIG_LOCAL_DIR_MAX
+#define LOCAL_NO_MASTER   "no-master"
 #define LOCAL_DAEMONS_MAX (2 * LOCAL_MASTERS_MAX + LOCAL_WORKERS_MAX + 1)
 
 struct local_daemon {
@@ -50,18 +55,35 @@ void local_gateway_config(const char *dir, char *out, size_t size);
 int local_add_gateway(struct cli *cli, const char *dir);
 int local_show_gateway(struct cli *cli, const char *dir);
 
+/* What joins this host to the others of a job (cv run). */
+struct local_job {
+    struct auth_key key; /* the key and the id count only for a new directory */
+    struct uuid cluster;
+    const char *master; /* "host:port" of the first host */
+    const char *self;   /* the host name or address by which the others reach this host */
+    unsigned port;      /* the master's */
+    bool is_first, is_alone;
+};
+
 struct local_size {
-    unsigned masters, workers; /* the numbers of daemons, at least 1 each */
-    uint64_t capacity;         /* bytes of each worker; 0: together a tenth of the free space, 16 GiB at most */
+    unsigned masters, workers;   /* the numbers of daemons, at least 1 each */
+    uint64_t capacity;           /* bytes of each worker; 0: together a tenth of the free space, 16 GiB at most */
+    const struct local_job *job; /* NULL: the cluster has no other host */
 };
 
 /* Creates the directories and the configuration, and formats the data (local_set_up.c). Whatever a failed attempt has
  * left is reused or recreated. */
 int local_set_up(struct cli *cli, const char *dir, struct local_size size);
 
+/* Writes the configuration for size.job, which replaces that of an earlier job. Errors: errno. */
+int local_configure_job(const char *dir, struct local_size size);
+
 /* Sets up the cluster with this size unless it exists, and starts its stopped daemons (local_up.c). The rest of the
  * command then uses this cluster. cli keeps the pointer `dir`. Returns an exit status. */
 int local_up(struct cli *cli, const char *dir, struct local_size size, bool gateway);
+
+/* Returns the capacity with which the first worker was set up, or 0. */
+uint64_t local_capacity(struct cli *cli, const char *dir);
 
 /* Fails if the cluster is already set up with another capacity. Returns an exit status. */
 int local_check_capacity(struct cli *cli, const char *dir, uint64_t capacity);

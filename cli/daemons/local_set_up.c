@@ -238,6 +238,38 @@ static int write_config(const char *dir, unsigned node, struct local_size size)
     return end_file(f, &d, path);
 }
 
+int local_configure_job(const char *dir, struct local_size size)
+{
+    const struct local_job *job = size.job;
+    const char *listen = job->is_alone ? "  listen: 127.0.0.1\n" : "";
+    char path[PATH_SIZE];
+    struct file_text d = {};
+    int r = job->is_first ? 0 : file_replace_in(dir, LOCAL_NO_MASTER, &(struct file_content){.mode = 0666});
+    FILE *f = r == 0 ? open_memstream(&d.p, &d.n) : NULL;
+    if (!f)
+        return r ?: -errno;
+    fprintf(
+        f, "# This host's part of a job's cluster. cv run writes this file anew for each job.\ncluster:\n  masters: [");
+    job->is_first ? put_quoted(f, "unix:%s/run/master.sock", dir) : put_quoted(f, "%s", job->master);
+    fprintf(f, "]\n  run_dir: ");
+    put_quoted(f, "%s/run", dir);
+    fprintf(f, "\njournal:\n  listen: 127.0.0.1\n  port: 0\n  http_port: 0\n  dir: ");
+    put_quoted(f, "%s/journal", dir);
+    fprintf(f, "\nmaster:\n");
+    fputs(listen, f); /* raw: this goes to a file, not a terminal */
+    fprintf(f, "  port: %u\n  http_port: 0\n  dir: ", job->is_alone ? 0 : job->port);
+    put_quoted(f, "%s/master", dir);
+    fprintf(f, "\nworker:\n%s  port: 0\n  http_port: 0\n  advertise: ", listen); /* raw: likewise */
+    put_quoted(f, "%s", job->self);
+    fprintf(f, "\n  host: "); /* rented hosts may all have one name */
+    put_quoted(f, "%s", job->self);
+    fprintf(f, "\n  dirs: [");
+    put_quoted(f, "[SSD:%lluMiB]%s/worker", (unsigned long long)(size.capacity >> 20), dir);
+    fprintf(f, "]\n");
+    local_config(dir, 1, path, sizeof(path));
+    return end_file(f, &d, path);
+}
+
 /* Writes all configuration files, curvine.yaml last. If that file exists, all of them do. They are then left alone,
  * since the user may have edited them. */
 static int write_configs(const char *dir, struct local_size size)
@@ -262,7 +294,7 @@ static int make_dir(const char *path)
 
 /* Chooses the new cluster's id, and stores it before anything is formatted. If an earlier attempt has stored an id,
  * that one is reused, and *ret_again is set. */
-static int cluster_id(const char *dir, char id[UUID_STRING], bool *ret_again)
+static int cluster_id(const char *dir, const struct local_job *job, char id[UUID_STRING], bool *ret_again)
 {
     char path[LOCAL_DIR_MAX + 32];
     snprintf(path, sizeof(path), "%s/cluster-id.new", dir);
@@ -273,7 +305,7 @@ static int cluster_id(const char *dir, char id[UUID_STRING], bool *ret_again)
         fclose(f);
     if (*ret_again)
         return 0;
-    uuid_format(uuid_new(), id);
+    uuid_format(job ? job->cluster : uuid_new(), id);
     char line[UUID_STRING + 1];
     snprintf(line, sizeof(line), "%s\n", id);
     return file_replace(AT_FDCWD, path, &(struct file_content){line, strlen(line), 0666});
@@ -366,7 +398,7 @@ static int make_dirs(const char *dir, unsigned masters)
 {
     char path[PATH_SIZE], name[24];
     int r = make_dir(dir);
-    for (unsigned node = 1; r == 0 && node <= masters; node++) {
+    for (unsigned node = 1; r == 0 && node <= max(masters, 1u); node++) {
         snprintf(path, sizeof(path), "%s/%s", dir, of_node("run", node, name));
         r = make_dir(path);
     }
@@ -395,12 +427,15 @@ static int refuse_foreign_data(struct cli *cli, const char *dir, struct local_si
 }
 
 /* Creates the cluster key, unless an earlier attempt or the user has left one. */
-static int make_key(const char *dir)
+static int make_key(const char *dir, const struct local_job *job)
 {
     struct auth_file f cleanup(auth_file_wipe) = {.count = 1, .mode = ACCESS_CLOSED};
     char path[PATH_SIZE];
     snprintf(path, sizeof(path), "%s/" AUTH_CLUSTER_FILE, dir);
-    auth_key_new_cluster(f.keys);
+    if (job)
+        f.keys[0] = job->key;
+    else
+        auth_key_new_cluster(f.keys);
     int r = auth_file_write(path, &f, (gid_t)-1, false);
     return r == -EEXIST ? 0 : r;
 }
@@ -419,9 +454,9 @@ int local_set_up(struct cli *cli, const char *dir, struct local_size size)
     if (r == 0)
         r = write_configs(dir, size);
     if (r == 0)
-        r = make_key(dir);
+        r = make_key(dir, size.job);
     if (r == 0)
-        r = cluster_id(dir, id, &again);
+        r = cluster_id(dir, size.job, id, &again);
     if (r < 0)
         return cli_fail(cli, r, "choose another directory: cv local up --dir DIR", "set up '%s'", dir);
     if (local_masters(dir) != masters)

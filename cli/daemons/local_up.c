@@ -125,20 +125,22 @@ static int check_installed(struct cli *cli)
     return CLI_OK;
 }
 
-/* Returns whether the cluster was set up with this capacity. */
-static bool has_capacity(struct cli *cli, const char *dir, uint64_t capacity)
+uint64_t local_capacity(struct cli *cli, const char *dir)
 {
     struct config *c cleanup(config_free_p) = NULL;
-    char path[4200], dirs[PATH_MAX], size[40];
+    char path[4200], dirs[PATH_MAX];
     local_config(dir, 1, path, sizeof(path));
-    snprintf(size, sizeof(size), "[SSD:%lluMiB]", (unsigned long long)(capacity >> 20));
-    return config_new(cli->sections, &c) == 0 && config_load(c, path) == 0 &&
-           config_text(c, "worker", "dirs", dirs, sizeof(dirs)) >= 0 && strstr(dirs, size);
+    if (config_new(cli->sections, &c) < 0 || config_load(c, path) < 0 ||
+        config_text(c, "worker", "dirs", dirs, sizeof(dirs)) < 0 || !strstr(dirs, "[SSD:"))
+        return 0;
+    char *size = strstr(dirs, "[SSD:") + strlen("[SSD:");
+    uint64_t bytes;
+    return parse_size(strsep(&size, "]"), &bytes) == 0 ? bytes : 0;
 }
 
 int local_check_capacity(struct cli *cli, const char *dir, uint64_t capacity)
 {
-    return !config_local_is_set_up(dir) || has_capacity(cli, dir, capacity)
+    return !config_local_is_set_up(dir) || local_capacity(cli, dir) >> 20 == capacity >> 20
                ? CLI_OK
                : cli_usage(cli, "the cluster in '%s' is there: its capacity is worker.dirs in %s/curvine.yaml", dir,
                            dir);

@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
@@ -22,6 +23,7 @@
 #include "base/descriptors.h"
 #include "base/error.h"
 #include "base/file.h"
+#include "base/old_glibc.h"
 #include "base/printable.h"
 #include "conf/program.h"
 
@@ -80,6 +82,8 @@ static pid_t launch(const char *const *argv, const char *log, bool new_session, 
         return pid;
     if (new_session)
         setsid();
+    if (getenv(PROGRAM_OWNER))
+        prctl(PR_SET_PDEATHSIG, SIGTERM);
     int null = open("/dev/null", O_RDONLY), out = open(log, O_WRONLY | O_CREAT | O_APPEND, 0600);
     dup2(null, STDIN_FILENO);
     dup2(out, STDOUT_FILENO);
@@ -209,6 +213,17 @@ static uint64_t stat_field(pid_t pid, int number)
     for (int field = 2; p && field < number; field++)
         p = strchr(p + 1, ' ');
     return p && sscanf(p, "%llu", &value) == 1 ? value : 0;
+}
+
+bool process_is_program(pid_t pid, const char *program)
+{
+    char path[64], name[64] = "";
+    snprintf(path, sizeof(path), "/proc/%d/comm", (int)pid);
+    int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
+    if (pid <= 0 || fd < 0 || read(fd, name, sizeof(name) - 1) <= 0)
+        return false;
+    name[strcspn(name, "\n")] = '\0';
+    return strcmp(name, program) == 0;
 }
 
 uint64_t process_started(pid_t pid)

@@ -23,6 +23,9 @@ int process_wait(pid_t pid, uint64_t deadline_ns);
 /* Sends SIGTERM and waits. Errors: -CV_DEADLINE if the process is still stopping. */
 int process_stop(pid_t pid, uint64_t deadline_ns);
 
+/* Returns whether the process runs this program. A stored pid may belong to another process by now. */
+bool process_is_program(pid_t pid, const char *program);
+
 /* Returns the process's start time in ticks since boot, or 0 if it is gone. */
 uint64_t process_started(pid_t pid);
 

@@ -284,6 +284,7 @@ static void split(struct line *l, char **words)
         } else if (has_options && (*words)[0] == '-' && (*words)[1]) {
             words += add_option(l, words[0], words[1]);
         } else {
+            has_options &= !l->command || !cli_has_program(l->command);
             if (!next_argument(l, NULL))
                 l->command = cli_find_meant(words, &n);
             l->tokens[l->n++] = (struct token){*words};

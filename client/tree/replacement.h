@@ -21,5 +21,6 @@ static inline uint32_t replacement_mode(uint32_t mode, uint32_t old, bool keeps_
 /* The same for a file of the namespace. The copy does not get the old ACL, so only its owner may use it then. */
 static inline uint32_t replacement_mode_of(uint32_t mode, const struct curvine_attr *old, uint32_t gid)
 {
-    return replacement_mode(mode, old->flags & CURVINE_HAS_ACL ? old->mode & ~(uint32_t)ACCESSPERMS : old->mode, old->gid == gid);
+    return replacement_mode(mode, old->flags & CURVINE_HAS_ACL ? old->mode & ~(uint32_t)ACCESSPERMS : old->mode,
+                            old->gid == gid);
 }

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The supervisor's event loop: it starts, watches and replaces daemons. See cvfs_supervisor.h. */
+#include "base/old_glibc.h"
+#include "conf/program.h"
 #include "fuse/supervisor/cvfs_supervisor.h"
 
 #include <errno.h>
@@ -366,6 +368,8 @@ static void receive_signal(struct supervisor *s)
         return;
     if (info.ssi_signo == SIGHUP)
         return notify_child(&s->daemon, SUPERVISOR_RELOAD);
+    if (!program_obeys(info.ssi_pid))
+        return;
     bool again = s->stopping;
     s->stopping = true;
     if (again || s->daemon.fd < 0) { /* a second signal ends a drain that hangs */

@@ -18,9 +18,11 @@
 #include "base/error.h"
 #include "base/heap.h"
 #include "base/log.h"
+#include "base/old_glibc.h"
 #include "conf/common_options.h"
 #include "conf/config_internal.h"
 #include "conf/daemon_internal.h"
+#include "conf/program.h"
 #include "conf/man.h"
 #include "conf/options_doc.h"
 
@@ -337,7 +339,7 @@ static bool take_signals(struct daemon *d)
     while (!stop && read(d->signal_fd, &info, sizeof(info)) == sizeof(info)) {
         if (info.ssi_signo == SIGHUP) {
             reload(d);
-        } else {
+        } else if (program_obeys(info.ssi_pid)) {
             log_info("stopping: signal %s", sigabbrev_np((int)info.ssi_signo));
             stop = true;
         }

@@ -20,6 +20,12 @@
 
 enum { NOT_FOUND = 127 };
 
+bool program_obeys(uint32_t sender)
+{
+    const char *owner = getenv(PROGRAM_OWNER);
+    return !owner || strtoul(owner, NULL, 10) == sender;
+}
+
 void program_path(const char *name, char *out, size_t size)
 {
     char self[4096];

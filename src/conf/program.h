@@ -2,7 +2,16 @@
 /* Finds the other programs of the project (cv-master, cv-journal ...), runs one, and captures its output. */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
+
+/* The variable with the pid of the process that owns the daemons which it starts. They end when it does. */
+#define PROGRAM_OWNER "CURVINE_OWNER"
+
+/* Returns whether a signal from this process may stop us. A daemon with an owner obeys only that. At a job's time limit
+ * Slurm signals all its processes, and cv run still needs the daemons for its uploads. */
+bool program_obeys(uint32_t sender);
 
 /* Returns the path of a program if it is beside this one, as in build/bin and /usr/bin, or else its bare name, for PATH. */
 void program_path(const char *name, char *out, size_t size);
