@@ -13,6 +13,7 @@
  *      forget-names, forget-pages   make the kernel drop what others have changed
  *      held         tells the leader which directories the kernel holds
  *      probe        has the kernel refresh the sizes of files
+ *      mlock        has cv-mlock lock the files for passthrough
  *      unpin        ends the pins of retried calls
  *      atimes       sends access times to the leader
  *      interrupts   ends requests whose caller was killed
@@ -52,6 +53,7 @@
 #include "fuse/daemon/cvfs_finish.h"
 #include "fuse/daemon/cvfs_link.h"
 #include "fuse/daemon/cvfs_report.h"
+#include "fuse/mlock/cvfs_mlock.h"
 #include "fuse/ops/cvfs_splice.h"
 #include "fuse/supervisor/cvfs_supervisor.h"
 #include "meta/format/meta_format.h"
@@ -83,6 +85,7 @@ struct serving {
     int report_fd;
     struct buf masters;
     struct cvfs_state *state;
+    int state_fd;          /* set with `state` */
     struct cvfs_link link; /* the link to the supervisor; it holds mount, client and fs */
 };
 
@@ -226,6 +229,7 @@ static int make_file_system(struct serving *s)
     struct cvfs_config config = {.options = s->o,
                                  .metrics = daemon_metrics(s->d),
                                  .state = s->state,
+                                 .state_fd = s->state_fd,
                                  .client = s->link.client,
                                  .mount = s->link.mount,
                                  .fd = cvfs_mount_fd(s->link.mount),
@@ -247,11 +251,10 @@ static int mount_anew(struct serving *s, int given_fd)
                                              .read_only = s->o->read_only,
                                              .nonempty = s->o->nonempty,
                                              .options = &s->o->mount_options};
-    int state_fd cleanup(closep) = -1;
     int r = given_fd < 0 ? cvfs_mount_check(&mount) : cvfs_mount_adopt(s->point, given_fd, -1, &s->link.mount);
     if (r < 0)
         return r;
-    r = cvfs_state_new(s->o, &state_fd, &s->state);
+    r = cvfs_state_new(s->o, &s->state_fd, &s->state);
     if (r < 0)
         return log_error(r, "make the state file");
     s->state->session.pid = (uint32_t)(s->is_child ? getppid() : getpid());
@@ -259,7 +262,7 @@ static int mount_anew(struct serving *s, int given_fd)
         (given_fd < 0 && (r = cvfs_mount_new(&mount, &s->link.mount)) < 0))
         return r;
     snprintf(s->state->point, sizeof(s->state->point), "%s", cvfs_mount_point(s->link.mount));
-    const int fds[] = {state_fd, cvfs_mount_fd(s->link.mount), cvfs_mount_abort_fd(s->link.mount)};
+    const int fds[] = {s->state_fd, cvfs_mount_fd(s->link.mount), cvfs_mount_abort_fd(s->link.mount)};
     r = supervisor_send(s->link.fd, SUPERVISOR_MOUNTED, 0, NULL, fds, array_size(fds));
     if (r < 0)
         return log_error(r, "hand the mount to the supervisor");
@@ -274,7 +277,8 @@ static int mount_anew(struct serving *s, int given_fd)
  * process ends as if it had crashed. */
 static void resume(struct serving *s, struct supervisor_message *m)
 {
-    int r = cvfs_state_open(m->fds[SUPERVISOR_STATE], &s->state);
+    s->state_fd = take_fd(m->fds[SUPERVISOR_STATE]);
+    int r = cvfs_state_open(s->state_fd, &s->state);
     if (r == 0)
         r = cvfs_mount_adopt(s->state->point, take_fd(m->fds[SUPERVISOR_DEVICE]), take_fd(m->fds[SUPERVISOR_ABORT]),
                              &s->link.mount);
@@ -406,6 +410,8 @@ static int work(struct serving *s, struct supervisor_message *m, char **argument
     daemon_free(take(s->d)); /* frees the daemon's HTTP port */
     if (s->state && (change_log_used(cvfs_state_log(s->state)) || change_log_used(cvfs_state_provisional(s->state))))
         linger(s, status);
+    if (s->state)
+        close_fd(s->state_fd);
     cvfs_state_free(s->state);
     buf_fini(&s->masters);
     return status;
@@ -491,6 +497,8 @@ int main(int argc, char **argv)
 {
     if (argc == 2 && strcmp(argv[0], CVFS_PROBE_PROGRAM) == 0)
         _exit(cvfs_probe_main(argv[1]));
+    if (argc == 1 && strcmp(argv[0], CVFS_MLOCK_PROGRAM) == 0)
+        _exit(cvfs_mlock_main());
     crash_report_init("cv-fuse");
     descriptors_raise_limit(DESCRIPTORS_OF_MOUNT);
     page_cache_query_under_filter();

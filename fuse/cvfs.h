@@ -34,6 +34,7 @@ struct cvfs_config {
     const struct cvfs_options *options; /* must outlive the mount */
     struct metrics *metrics;
     struct cvfs_state *state; /* the state file, with its root set; it must outlive the mount */
+    int state_fd;             /* its descriptor, which stays the caller's */
     struct curvine *client;
     const struct cvfs_mount *mount; /* must outlive the mount; may be NULL */
     int fd;                         /* the descriptor of /dev/fuse, which stays the caller's */

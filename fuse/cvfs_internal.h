@@ -10,6 +10,7 @@
  *      coherence/        keeps the kernel's caches of names, attributes, sizes and pages true
  *      directory/        open directories and their listings
  *      file/             open files, access times, and which inodes have no extended attributes
+ *      mlock/            keeps the pages of passthrough files in memory
  *      caller/           the process that sent a request: its identity and groups
  *      .                 options, metrics, the kernel's protocol, the state file, mounting
  *
@@ -56,6 +57,7 @@
 #include "fuse/file/cvfs_handle.h"
 #include "fuse/file/cvfs_last_attrs.h"
 #include "fuse/file/cvfs_plain.h"
+#include "fuse/mlock/cvfs_mlock.h"
 #include "fuse/request/cvfs_readers.h"
 #include "fuse/request/cvfs_retry.h"
 
@@ -112,7 +114,8 @@ struct cvfs_request {
     struct cvfs_handle *handle;
     struct list link; /* links the request while it waits for a directory or for a write */
     struct cvfs_page_write write;
-    struct fuse_open_out opened; /* the response to an open, while it waits for the kernel's file size to be checked */
+    struct cvfs_mlock_call mlock; /* for an open with passthrough */
+    struct fuse_open_out opened;  /* the response to an open, while it waits for the kernel's file size to be checked */
     struct {
         _Atomic uint64_t inode, offset, end;
         _Atomic uint8_t state;
@@ -212,7 +215,7 @@ struct cvfs {
     struct cvfs_state *state;
     uint64_t root;               /* the inode of the mounted directory */
     uint32_t write_max;          /* the most bytes of a READ or WRITE */
-    _Atomic bool passes_nothing; /* the kernel refuses our backing files for passthrough */
+    _Atomic bool passes_nothing; /* this mount cannot use passthrough */
     uint64_t features;           /* the FUSE_INIT flags in use */
     bool sync;                   /* mounted with "sync" */
     struct cvfs_channel channel;
@@ -238,6 +241,8 @@ struct cvfs {
     _Atomic uint32_t pages_ahead; /* the directory pages that all listings have prefetched */
     struct cvfs_groups groups;
     struct cvfs_atimes atimes;
+    struct cvfs_mlock mlock;
+    dev_t device; /* the mount's st_dev; 0: not known */
     /* When an inode was last changed through this mount, by hash. A listing does not give the kernel attributes that
      * are older than that. */
     _Atomic uint64_t touched[CVFS_TOUCHED];

@@ -303,18 +303,22 @@ void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes)
         log_info("no access to %s: the kernel reads ahead by its default", path);
 }
 
-/* Returns whether fd lies in our mount, which another file system may cover. It compares fd's device with the number
- * in the path of our abort file, which is right also after a restart of the daemon. */
+/* The path of our abort file has the minor number, which is right also after a restart of the daemon. */
+dev_t cvfs_mount_device(const struct cvfs_mount *m)
+{
+    char link[64], path[PATH_MAX] = "";
+    snprintf(link, sizeof(link), "/proc/self/fd/%d", m->abort_fd);
+    char *end = readlink(link, path, sizeof(path) - 1) < 0 ? NULL : strrchr(path, '/');
+    const char *number = end && strcmp(end, "/abort") == 0 ? memrchr(path, '/', (size_t)(end - path)) : NULL;
+    return number ? makedev(0, (unsigned)strtoul(number + 1, NULL, 10)) : 0;
+}
+
+/* Returns whether fd lies in our mount, which another file system may cover. */
 static bool is_our_device(const struct cvfs_mount *m, int fd)
 {
     struct statx st;
-    char link[64], path[PATH_MAX], end[32];
-    snprintf(link, sizeof(link), "/proc/self/fd/%d", m->abort_fd);
-    const ssize_t n = readlink(link, path, sizeof(path));
-    if (n < 0 || statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st) < 0 || st.stx_dev_major)
-        return false;
-    const int length = snprintf(end, sizeof(end), "/%u/abort", st.stx_dev_minor);
-    return n >= length && memcmp(path + n - length, end, (size_t)length) == 0;
+    return statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st) == 0 &&
+           makedev(st.stx_dev_major, st.stx_dev_minor) == cvfs_mount_device(m);
 }
 
 /* Changes the read-only flag of the file system, with fsconfig(2). mount(2) would also set the flag of this one

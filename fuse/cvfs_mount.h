@@ -6,6 +6,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "base/cleanup.h"
 #include "conf/options.h"
@@ -45,6 +46,7 @@ int cvfs_mount_adopt(const char *point, int fd, int abort_fd, struct cvfs_mount 
 int cvfs_mount_fd(const struct cvfs_mount *m);
 /* The descriptor of /sys/fs/fuse/connections/N/abort; -1: no access. */
 int cvfs_mount_abort_fd(const struct cvfs_mount *m);
+dev_t cvfs_mount_device(const struct cvfs_mount *m);      /* the st_dev of its files; 0: not known */
 const char *cvfs_mount_point(const struct cvfs_mount *m); /* returns an absolute path */
 
 /* Sets how far the kernel reads ahead, instead of 128 KiB. Only root can, and only after the response to INIT. */

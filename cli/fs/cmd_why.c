@@ -616,12 +616,12 @@ static const char *passthrough_of(const struct why *y, const struct curvine_attr
     if (!(attr->flags & CURVINE_READ_ONLY))
         return "no: its attachment is not read-only";
     if (attr->size < CLIENT_WHOLE_BYTES_MIN)
-        return "no: it has less than 1 MiB";
+        return "no: it has less than 16 MiB";
     if (bytes_of(y, WAY_LOCAL, WAY_LOCAL) != attr->size)
         return "no: not all of it is cached on this host";
     if (!kernel_is_at_least(6, 9))
         return "no: it needs Linux 6.9";
-    return "possible, in mounts with fuse.passthrough";
+    return "possible, in a mount by root, while all of it is in memory";
 }
 
 /* Returns, in words, whether readers of many files open this one from their catalog, without the master. NULL: the

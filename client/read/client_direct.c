@@ -9,7 +9,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/read/client_read.h"
-#include "client/rpc/client_query.h"
+
+#define FILE_BYTES_MIN (1u << 20)
 
 struct direct_call {
     struct rpc_call rpc;
@@ -136,7 +137,7 @@ void client_direct(struct client_io *io)
         client_layout_want(in, index, io->deadline_ns);
         return client_io_wait(io, &in->layout.waiting, client_direct);
     }
-    int r = io->error ?: !client_never_changes(in) || in->layout.size < CLIENT_WHOLE_BYTES_MIN ? -EOPNOTSUPP : 0;
+    int r = io->error ?: !client_never_changes(in) || in->layout.size < FILE_BYTES_MIN ? -EOPNOTSUPP : 0;
     if (r < 0 || (!in->direct && (r = make_table(in)) < 0) || index >= in->direct->count || in->direct->backings[index])
         return client_io_finish(io, r);
     if (!client_map_ready(io->cv))

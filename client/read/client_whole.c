@@ -10,8 +10,6 @@
 #include "client/rpc/client_query.h"
 #include "wire/data_flags.h"
 
-#define WAIT_MS 50 /* the call's timeout is short, since an open waits for it */
-
 struct whole_call {
     struct rpc_call rpc;
     struct client_opening opening;
@@ -53,18 +51,26 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
     struct client_io *io = x->io;
     struct client_backing *b = NULL;
     int r = client_whole_on_response(x->worker, &x->opening, result, f, &b);
+    struct msg_block_open_whole_response a = {0};
+    if (r == 0) /* the worker may have replaced the file that an earlier request has found */
+        r = io->inode->whole && io->inode->whole != b
+                ? -ENODATA
+                : msg_block_open_whole_response_decode(f->body, f->header.body_len, &a);
     if (!io->inode->whole)
         io->inode->whole = b;
     else if (b)
         client_backing_unref(b);
+    io->request->size = a.memory_bytes;
     free(x);
-    client_io_finish(io, r == -ENODATA && io->inode->whole ? 0 : r);
+    client_io_finish(io, r);
 }
 
 void client_whole(struct client_io *io)
 {
     struct client_inode *in = io->inode;
-    bool clean = client_never_changes(in) && client_map_ready(io->cv);
+    const bool clean = !io->error && client_never_changes(in);
+    if (clean && !client_map_ready(io->cv))
+        return client_io_wait(io, &io->cv->content->map_waiting, client_whole);
     struct client_worker *w = clean ? client_block_local(in, 0) ?: client_copy_worker(io->cv) : NULL;
     struct rpc_client *conn = w ? client_worker_conn(w, true) : NULL;
     struct whole_call *x = conn && client_backings_make_space(io->cv) ? calloc(1, sizeof(*x)) : NULL;
@@ -78,7 +84,7 @@ void client_whole(struct client_io *io)
     struct msg_block_open_whole m = {.order = x->opening.order};
     client_block_desc(in, 0, &m.block);
     rpc_client_call(conn, &x->rpc, MSG_block_open_whole, msg_block_open_whole_desc(), &m,
-                    clock_ns() + WAIT_MS * NS_PER_MS);
+                    clock_ns() + CLIENT_COPY_REQUEST_MS * NS_PER_MS);
 }
 
 int client_file_whole(const struct curvine_file *file)

@@ -63,10 +63,11 @@ uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns
 void client_submit_parent(struct curvine *cv, struct curvine_request *q);
 
 /* A value for the flags of a CURVINE_ADVISE, for FUSE passthrough. The request succeeds if a worker of this host has
- * all of this read-only file in one file of its own, which never changes. It ends within 50 ms. After a success,
- * client_file_whole() returns that file's descriptor, borrowed for as long as the file is open. */
+ * all of this read-only file in one file of its own, which never changes, verified and in the page cache. The worker has half
+ * a second to respond. After a success, the request's size is the worker's memory, and client_file_whole() returns that file's
+ * descriptor, borrowed for as long as the file is open. */
 #define CLIENT_ADVISE_WHOLE    0x1303u
-#define CLIENT_WHOLE_BYTES_MIN (1u << 20) /* passthrough does not pay for smaller files */
+#define CLIENT_WHOLE_BYTES_MIN (16u << 20) /* locking a smaller file for passthrough does not pay */
 int client_file_whole(const struct curvine_file *file);
 
 /* Flags of a mount's FLUSH, FSYNC and RELEASE, which decide whether it finalizes the file

@@ -65,6 +65,7 @@ int cvfs_new(const struct cvfs_config *config, struct cvfs **ret)
     fs->root = config->state->root;
     fs->write_max = config->state->write_max;
     fs->features = config->state->features;
+    fs->device = config->mount ? cvfs_mount_device(config->mount) : 0;
     pthread_mutex_init(&fs->places.lock, NULL);
     pthread_mutex_init(&fs->parked.lock, NULL);
     fs->number = atomic_fetch_add(&numbers, 1) + 1;
@@ -117,6 +118,9 @@ static int start_parts(struct cvfs *fs)
         r = client_delegation_start(fs->client, cvfs_state_log(fs->state), claims);
     if (r == 0)
         r = cvfs_atimes_start(&fs->atimes, fs->client, &fs->options->mount_options, fs->options->read_only);
+    fs->passes_nothing = !cvfs_may_pass_through(fs);
+    if (r == 0 && fs->features & CVFS_PASSTHROUGH)
+        r = cvfs_mlock_start(&fs->mlock, fs->config.state_fd);
     if (r == 0)
         r = cvfs_interrupts_start(fs);
     if (r == 0)
@@ -212,6 +216,7 @@ void cvfs_stop(struct cvfs *fs)
         nanosleep(&(struct timespec){.tv_nsec = 5 * NS_PER_MS}, NULL);
     cvfs_locks_stop(fs);
     cvfs_channel_stop(fs);
+    cvfs_mlock_stop(&fs->mlock);
     cvfs_interrupts_stop(fs);
     release_all(fs);
     cvfs_retries_stop(fs);
@@ -227,6 +232,7 @@ struct cvfs *cvfs_free(struct cvfs *fs)
     if (!fs)
         return NULL;
     cvfs_closes_stop(fs);
+    cvfs_mlock_stop(&fs->mlock);
     cvfs_notify_fini(fs);
     if (fs->config.metrics)
         metrics_set_gauges(fs->config.metrics, &cvfs_metric_set, NULL, NULL);

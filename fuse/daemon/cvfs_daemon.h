@@ -46,4 +46,5 @@ uint32_t cvfs_background_max(const struct cvfs_options *options, uint32_t write_
  * allow them. Errors: -EPROTO. */
 int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in *in, uint32_t in_bytes,
                    uint64_t possible, struct cvfs_init_out *out, uint64_t *ret_features);
+bool cvfs_may_pass_through(const struct cvfs *fs);
 int cvfs_init_respond(struct cvfs *fs); /* waits for FUSE_INIT and responds */

@@ -56,7 +56,7 @@ int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in
         features |= allowed[i].flag & offered;
     if (!options->acl)
         features &= ~(uint64_t)FUSE_POSIX_ACL;
-    if (!options->passthrough)
+    if (!options->passthrough || !(possible & CVFS_PASSTHROUGH))
         features &= ~CVFS_PASSTHROUGH;
     if (options->local_locks)
         features &= ~(uint64_t)(FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS);
@@ -84,6 +84,12 @@ int cvfs_negotiate(const struct cvfs_options *options, const struct cvfs_init_in
     return 0;
 }
 
+/* Only root may register a backing file, and cv-mlock finds the mount's files by their device. */
+bool cvfs_may_pass_through(const struct cvfs *fs)
+{
+    return fs->device && geteuid() == 0;
+}
+
 static void log_features(const struct cvfs *fs, const struct cvfs_init_in *in)
 {
     char text[512] = "";
@@ -93,7 +99,8 @@ static void log_features(const struct cvfs *fs, const struct cvfs_init_in *in)
             n += (size_t)snprintf(text + n, sizeof(text) - n, " %s", allowed[i].name);
     log_info("kernel protocol %u.%u, requests up to %u KiB:%s", in->major, in->minor, fs->write_max / 1024, text);
     if (fs->options->passthrough && !(fs->features & CVFS_PASSTHROUGH))
-        log_warn(0, "fuse.passthrough has no effect: it needs Linux 6.9, built with CONFIG_FUSE_PASSTHROUGH");
+        log_info("no passthrough: it needs %s",
+                 cvfs_may_pass_through(fs) ? "Linux 6.9, built with CONFIG_FUSE_PASSTHROUGH" : "a mount by root");
 }
 
 /* Reads the first request from the mount's descriptor, before any thread reads there. */
@@ -128,9 +135,10 @@ static int respond(struct cvfs *fs, uint64_t unique, int error, const struct cvf
  * permissions, and only /proc shows its user. */
 static uint64_t possible_features(const struct cvfs *fs)
 {
+    const uint64_t passthrough = cvfs_may_pass_through(fs) ? CVFS_PASSTHROUGH : 0;
     if (!client_may_cite_kernel(fs->config.client))
-        return 0;
-    return CVFS_CITES_KERNEL | (cvfs_groups_all_visible() ? CVFS_ALLOW_IDMAP : 0);
+        return passthrough;
+    return passthrough | CVFS_CITES_KERNEL | (cvfs_groups_all_visible() ? CVFS_ALLOW_IDMAP : 0);
 }
 
 int cvfs_init_respond(struct cvfs *fs)

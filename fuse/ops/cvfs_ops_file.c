@@ -10,6 +10,7 @@
 #include "base/io_order.h"
 #include "base/log.h"
 #include "client/rpc/client_query.h"
+#include "client/session/client_report.h"
 #include "fuse/ops/cvfs_ops.h"
 #include "wire/meta_flags.h"
 
@@ -59,9 +60,11 @@ static bool fills_directly(uint32_t flags, const struct curvine_attr *attr)
 static uint32_t open_flags(const struct cvfs *fs, const struct cvfs_handle *h, bool keep)
 {
     uint32_t flags = h->flags;
-    /* With O_DIRECT, passthrough would read the disk directly and refuse unaligned reads, so those come to us. */
+    /* With O_DIRECT, passthrough would read the disk unchecked, so those reads come to us. So do the reads of a file
+     * whose attachment has become writable since its first open. */
     if (h->backing)
-        return CVFS_FOPEN_PASSTHROUGH | CVFS_FOPEN_NOFLUSH | (flags & O_DIRECT ? CVFS_FOPEN_DIRECT_IO : 0);
+        return CVFS_FOPEN_PASSTHROUGH | CVFS_FOPEN_NOFLUSH |
+               (flags & O_DIRECT || !h->read_only ? CVFS_FOPEN_DIRECT_IO : 0);
     uint32_t out = keep ? CVFS_FOPEN_KEEP_CACHE : 0;
     if (!writes(flags))
         out |= CVFS_FOPEN_NOFLUSH;
@@ -97,7 +100,7 @@ static int32_t open_backing(struct cvfs *fs, int fd)
 {
     int id = ioctl(fs->config.fd, CVFS_IOC_BACKING_OPEN, &(struct cvfs_backing_map){.fd = fd});
     if (id < 0 && (errno == EPERM || errno == ELOOP) && !atomic_exchange(&fs->passes_nothing, true))
-        log_warn(-errno, "fuse.passthrough has no effect: %s",
+        log_info("no passthrough: %s",
                  errno == EPERM ? "it needs CAP_SYS_ADMIN" : "the worker's directory is on a stacked file system");
     return max(id, 0);
 }
@@ -220,7 +223,7 @@ static void reply_opened(struct cvfs_request *r)
 {
     struct fuse_open_out out = {0};
     bool has_changed = false;
-    int whole_fd = r->q.op == CURVINE_ADVISE ? client_file_whole(r->q.file) : -1;
+    int whole_fd = r->q.op == CURVINE_ADVISE && clock_ns() < r->mlock.until_ns ? r->mlock.fd : -1;
     int error = handle_for(r, (uint32_t)r->scratch, whole_fd, &out);
     if (r->q.op == CURVINE_GETATTR)
         close_backing(r->fs, cvfs_node_close(&r->fs->nodes, r->q.inode, O_RDONLY));
@@ -319,12 +322,43 @@ static void open_ordinarily(struct cvfs_request *r)
     cvfs_submit(r, on_first_read);
 }
 
-static void on_passthrough_checked(struct cvfs_request *r)
+static void on_whole_confirmed(struct cvfs_request *r)
 {
-    if (r->q.result < 0)
+    if (r->q.result < 0 || !r->mlock.until_ns)
         open_ordinarily(r);
     else
         respond_to_open(r);
+}
+
+/* Continues an open after the attempt to lock its file. We ask the worker again, because it may have read a page from
+ * the disk before the lock. That also takes us back to the library's thread. We will not see the reads, so a newly
+ * locked file counts as read once, as if the kernel had filled its page cache. */
+static void on_mlocked(struct cvfs_mlock_call *call, int result)
+{
+    struct cvfs_request *r = container_of(call, struct cvfs_request, mlock);
+    if (result < 0 && result != -ENODATA && !atomic_exchange(&r->fs->mlock.has_logged, true))
+        log_info("no passthrough for inode %llu, which cannot be locked in memory: %s",
+                 (unsigned long long)call->order.inode,
+                 result == -ENOSPC                       ? "half of the memory would be locked"
+                 : result == -EACCES                     ? "/proc does not show the program's mappings"
+                 : result == -ENOMEM || result == -EPERM ? "that needs CAP_IPC_LOCK"
+                                                         : cv_error_text(result));
+    if (result < 0)
+        call->until_ns = 0;
+    if (result == 1)
+        client_report_read(r->fs->client, call->order.inode, call->order.bytes);
+    cvfs_add(r->fs, opens_unlocked, result < 0);
+    cvfs_submit(r, on_whole_confirmed);
+}
+
+static void on_whole_found(struct cvfs_request *r)
+{
+    if (r->q.result < 0)
+        return open_ordinarily(r);
+    r->mlock = (struct cvfs_mlock_call){{r->q.attr.inode, r->q.attr.size, r->in->pid, r->fs->device, r->q.size},
+                                        client_file_whole(r->q.file),
+                                        on_mlocked};
+    cvfs_mlock_call(&r->fs->mlock, &r->mlock);
 }
 
 /* Returns whether the file may use passthrough. That cannot be revoked, so it is only for files that never change. For
@@ -333,8 +367,8 @@ static bool may_use_passthrough(struct cvfs_request *r)
 {
     const struct curvine_attr *attr = &r->q.attr;
     return r->fs->features & CVFS_PASSTHROUGH && !atomic_load(&r->fs->passes_nothing) && r->q.file &&
-           !writes((uint32_t)r->scratch) && attr->flags & CURVINE_READ_ONLY && attr->size >= CLIENT_WHOLE_BYTES_MIN &&
-           !cvfs_node_mode(&r->fs->nodes, attr->inode);
+           !writes((uint32_t)r->scratch) && !(r->scratch & O_DIRECT) && attr->flags & CURVINE_READ_ONLY &&
+           attr->size >= CLIENT_WHOLE_BYTES_MIN && !cvfs_node_mode(&r->fs->nodes, attr->inode);
 }
 
 static void opened(struct cvfs_request *r)
@@ -347,7 +381,16 @@ static void opened(struct cvfs_request *r)
         return open_ordinarily(r);
     r->q.op = CURVINE_ADVISE;
     r->q.flags = CLIENT_ADVISE_WHOLE;
-    cvfs_submit(r, on_passthrough_checked);
+    cvfs_submit(r, on_whole_found);
+}
+
+/* Refuses to open a passthrough file for writing. The leader usually does that itself, with EROFS. */
+static void refuse_writer(struct cvfs_request *r)
+{
+    if (r->q.result < 0)
+        cvfs_reply_error(r, r->q.result);
+    else
+        release_and_fail(r, -ETXTBSY);
 }
 
 void cvfs_op_open(struct cvfs_request *r)
@@ -355,8 +398,10 @@ void cvfs_op_open(struct cvfs_request *r)
     const struct fuse_open_in *in = r->arg;
     begin(r, CURVINE_OPEN);
     if (r->fs->features & CVFS_PASSTHROUGH && (writes(in->flags) || in->flags & O_TRUNC) &&
-        cvfs_node_is_passed(&r->fs->nodes, r->q.inode))
-        return cvfs_reply_error(r, -ETXTBSY); /* refuse the open before O_TRUNC takes effect */
+        cvfs_node_is_passed(&r->fs->nodes, r->q.inode)) {
+        r->q.flags = O_WRONLY; /* O_TRUNC must not take effect */
+        return cvfs_submit(r, refuse_writer);
+    }
     r->q.flags = in->flags & ~(uint32_t)(O_CREAT | O_EXCL | O_NOCTTY);
     r->scratch = in->flags;
     if (in->flags & O_TRUNC)

@@ -4,8 +4,9 @@
  * (docs/internals/client.md). The kernel takes the backing file's length for the file's, and its holes for zeros. The
  * file is exported first, so the chunks that are found present stay present.
  *
+ * - All pages must be verified and in the page cache, where the mount locks them (fuse/mlock/cvfs_mlock.h).
  * - Until the host reboots, the worker may unlink that file but never punch it, because mappings outlive RELEASE.
- * - The mount waits 50 ms for it. The first open decides for the inode until the last RELEASE, also across a restart,
+ * - The mount waits half a second for it. The first open decides for the inode until the last RELEASE, also across a restart,
  *   or the kernel gives EIO.
  * - A writable open gets no backing file, since it would write ours. Nor does O_DIRECT, whose unaligned reads would
  *   give EINVAL.
@@ -16,6 +17,8 @@
 #include <sys/stat.h>
 
 #include "base/error.h"
+#include "base/host.h"
+#include "base/page_cache.h"
 #include "worker/core/worker_exports.h"
 #include "worker/request/worker_request.h"
 
@@ -41,7 +44,7 @@ static bool is_whole(struct worker_request *q)
         if (worker_request_dead(q) ||
             !has_block(q, (uint32_t)(at / b->block_bytes), (uint32_t)min(b->file_bytes - at, (uint64_t)b->block_bytes)))
             return false;
-    return true;
+    return page_cache_has(q->export.fd, 0, b->file_bytes, NULL);
 }
 
 /* Count the file against the limit for passthrough, and return whether it fits. The space of a file that the kernel has
@@ -97,7 +100,8 @@ static void respond(struct worker_request *q, int r)
         q->export.fd = close_fd(q->export.fd);
         return worker_request_end(q, r, NULL, NULL);
     }
-    const struct msg_block_open_whole_response a = {.file = q->export.file_id, .whole = q->flags == BLOCK_WHOLE};
+    const struct msg_block_open_whole_response a = {q->export.file_id, q->flags == BLOCK_WHOLE,
+                                                    host_defaults()->host.memory_bytes};
     const int fds[] = {q->export.fd, q->direct_fd};
     q->release.run = sent;
     rpc_respond_fds(q->rpc, 0, msg_block_open_whole_response_desc(), &a, fds, q->direct_fd < 0 ? 1 : 2, &q->release);

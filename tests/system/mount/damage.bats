@@ -146,7 +146,7 @@ PY
     end=$(filefrag -v "$file" | awk '$1 == "0:" { print $4 + 2000 }')
     truncate -s $((end * 4096)) "$DISK/image"
     echo 3 >/proc/sys/vm/drop_caches
-    run -1 bash -c 'cat "$1" >/dev/null' - "$file"
+    until_ok 30 eval 'dd if="$file" iflag=nocache count=0 && ! cat "$file" >/dev/null' # once passthrough has unlocked it
     read_equal "$DISK/mnt/bucket-$BATS_TEST_NUMBER"
     grep -q "damaged" "$DISK"/log/*worker*
 }

@@ -1,99 +1,254 @@
 #!/usr/bin/env bats
-# Files that the kernel reads from the worker's disk by itself.
-# run-bats: 14 s
+# Files that the kernel reads from the worker's pages by itself, while cv-mlock keeps those in memory.
+# run-bats: 60 s, disk
 load ../lib
 load ../own-cluster
 load ../restart
 load ../tiers
 
+LARGE=20000001
+TOOLS=$CV_ROOT/tests/support/tools
+
+eval "cluster_$(declare -f teardown)"
+teardown() {
+    [ -z "${started[mapper]:-}" ] || end_process "${started[mapper]}"
+    ! mountpoint -q over || umount -l over
+    ! mountpoint -q /proc/meminfo || umount /proc/meminfo
+    [ -z "${LOOP:-}" ] || umount -l "$CLUSTER/worker/files"
+    cluster_teardown
+    [ -z "${LOOP:-}" ] || losetup -d "$LOOP"
+}
+
 bucket() {
     needs_root "backing files"
     [ -e "$CLUSTER/curvine.yaml" ] || up
-    mkdir "$CLUSTER/bucket"
-    head -c 5000001 /dev/urandom >"$CLUSTER/bucket/large"
-    head -c 500000 /dev/urandom >"$CLUSTER/bucket/small"
-    c mount "file://$CLUSTER/bucket" :/b
-    host a -s fuse.passthrough=true
+    mkdir bucket
+    { head -c 10M /dev/urandom && printf 'the middle of the file' && head -c 10M /dev/urandom; } | head -c $LARGE >bucket/large
+    head -c 5000000 /dev/urandom >bucket/small
+    c mount "file://$PWD/bucket" :/b
+    port=$(free_port)
+    host a -s fuse.http_port="$port"
     grep -q 'requests up to.* passthrough' a.log || skip "this kernel has no passthrough"
+    large=$CLUSTER/a/b/large
 }
 
-# Can it be read while the daemon is stopped?
-reads_while_stopped() { # FILE
-    timeout 20 python3 - "$CLUSTER/a/$1" "$(serving a)" 3>&- <<'PY'
-import os, signal, sys, threading
-fd, daemon = os.open(sys.argv[1], os.O_RDONLY), int(sys.argv[2])
-os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
-reader = threading.Thread(target=os.pread, args=[fd, 4096, 0])
-os.kill(daemon, signal.SIGSTOP)
-while open(f"/proc/{daemon}/stat").read().split(") ")[1][0] != "T":
-    pass
-reader.start()
-reader.join(0.5)
-waits = reader.is_alive()
-os.kill(daemon, signal.SIGCONT)
-sys.exit(waits)
+# The worker's files lie on a device whose bytes `damage` changes below the page cache.
+bucket_on_own_disk() {
+    needs_root "loop devices"
+    up
+    cv local down --dir "$CLUSTER" 3>&-
+    truncate -s 200M image
+    mkfs.ext4 -q -b 4096 -O ^has_journal -d "$CLUSTER/worker/files" image
+    LOOP=$(losetup -f --show image 2>/dev/null) || skip "needs loop devices"
+    mount "$LOOP" "$CLUSTER/worker/files"
+    up
+    bucket
+}
+
+damage() {
+    sync -f "$CLUSTER/worker/files"
+    python3 - <<'PY'
+import mmap
+with open("image", "r+b") as file, mmap.mmap(file.fileno(), 0) as disk:
+    at = disk.find(b"the middle of the file")
+    assert at > 0
+    disk[at:at + 3] = b"BAD"
 PY
 }
 
-@test "only what is read-only, large and wholly cached is passed through" {
+# As memory pressure does, it takes all pages of the worker's files that are not locked.
+press() {
+    [ -z "${started[mapper]:-}" ] || release_mapping
+    sync -f "$CLUSTER/worker/files"
+    find "$CLUSTER/worker/files" -type f -exec dd if={} iflag=nocache count=0 status=none \;
+}
+
+map() {
+    start mapper "$TOOLS/hold-mapping" "$1" bucket/large
+    until_ok 20 grep -q mapped mapper.log
+}
+
+release_mapping() {
+    local before
+    before=$(count_lines released mapper.log)
+    kill -USR1 "${started[mapper]}"
+    until_ok 20 eval '(($(count_lines released mapper.log) > before))'
+}
+
+mapping_is_good() {
+    stop mapper
+    grep -x equal mapper.log
+}
+
+counter() { metric_at "$port" "curvine_fuse_$1"; }
+
+# Is the file read right, and without the daemon?
+passes() { # NAME
+    local passed read
+    until_ok 10 eval '[ "$(counter handles)" = 0 ]'
+    passed=$(counter opens_passed_total)
+    read=$(counter read_bytes_total)
+    cmp "$CLUSTER/a/b/$1" "bucket/$1" || echo WRONG >&3
+    [ "$(counter opens_passed_total) $(counter read_bytes_total)" = "$((passed + 1)) $read" ]
+}
+
+# The processes cv-mlock that have a file of this cluster locked.
+lockers() {
+    local pid
+    for pid in $(pgrep -x cv-mlock); do
+        ! grep -qs "$CLUSTER" "/proc/$pid/maps" || ! grep -q '^VmLck:\s*[1-9]' "/proc/$pid/status" || echo "$pid"
+    done
+}
+is_locked() { [ -n "$(lockers)" ]; }
+is_unlocked() { ! is_locked; }
+
+# Waits until the locks of unused files have ended, by locking another file and waiting for that lock's end.
+outlast_unused_locks() {
+    head -c 17M /dev/urandom >bucket/other
+    c load :/b/other
+    until_ok 10 eval 'cmp "$CLUSTER/a/b/other" bucket/other && (($(locked_files) > 1))'
+    until_ok 30 eval '(($(locked_files) < 2))'
+}
+locked_files() { for pid in $(lockers); do grep "$CLUSTER" "/proc/$pid/maps"; done | wc -l; }
+
+@test "by default, what is read-only, large and wholly in memory is passed through" {
     bucket
     run c why :/b/large
     has "not all of it is cached"
-    run ! reads_while_stopped b/large
-    cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"
-    until_ok 10 reads_while_stopped b/large
+    run ! passes large
+    passes large
     run c why :/b/large
     has "possible"
-    cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"
-    dd if="$CLUSTER/a/b/large" iflag=direct bs=99999 status=none | cmp - "$CLUSTER/bucket/large"
-    run ! dd if=/dev/zero of="$CLUSTER/a/b/large" count=1 conv=notrunc
-    cmp "$CLUSTER/a/b/small" "$CLUSTER/bucket/small"
-    run ! reads_while_stopped b/small
-    cp "$CLUSTER/bucket/large" "$CLUSTER/a/written"
-    cmp "$CLUSTER/a/written" "$CLUSTER/bucket/large"
-    run ! reads_while_stopped written
+    dd if="$large" iflag=direct bs=99999 status=none | cmp - bucket/large
+    exec 7<"$large"
+    dd if="$large" iflag=direct bs=99999 status=none | cmp - bucket/large
+    run ! dd if=/dev/zero of="$large" count=1
+    has "Read-only file system"
+    exec 7<&-
+    cmp "$CLUSTER/a/b/small" bucket/small
+    run ! passes small
+    cp bucket/large "$CLUSTER/a/written"
+    before=$(counter opens_passed_total)
+    for _ in 1 2; do cmp "$CLUSTER/a/written" bucket/large; done
+    [ "$(counter opens_passed_total)" = "$before" ]
+    until_ok 30 is_unlocked
 }
 
-@test "a file that is passed through outlives the daemon, and its mapping the eviction" {
+@test "reading a header fetches only the header, and a passed file counts as read from the cache" {
     bucket
-    cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"
-    until_ok 10 reads_while_stopped b/large
-    exec 7<"$CLUSTER/a/b/large"
-    restart a 7<&-
-    reads_while_stopped b/large
-    crash a
-    reads_while_stopped b/large
-    cmp - "$CLUSTER/bucket/large" <&7
+    c load :/b/large
+    passes large
+    until_ok 20 eval 'c top --json | jq -ne "[inputs.mounts[] | .read_bytes_per_s > 0 and .fetch_bytes_per_s == 0] | any"'
+    cp bucket/large bucket/cold
+    c refresh :/b
+    head -c 100 "$CLUSTER/a/b/cold" | cmp -n 100 - bucket/cold
+    (($(worker_metric curvine_worker_fill_bytes_total) <= LARGE + (4 << 20)))
+}
+
+@test "damage on the disk reaches no reader under memory pressure, also after a killed worker and a restarted mount" {
+    bucket_on_own_disk
+    c load :/b/large
+    passes large
+    exec 7<"$large"
+    damage
+    outlast_unused_locks
+    press
+    cmp /dev/fd/7 bucket/large
+    map "$large" 7<&-
     exec 7<&-
-    timeout 30 python3 - "$CLUSTER" 3>&- <<'PY'
-import ctypes, mmap, os, subprocess, sys
-cluster, libc = sys.argv[1], ctypes.CDLL(None)
-content = open(f"{cluster}/bucket/large", "rb").read()
-fd = os.open(f"{cluster}/a/b/large", os.O_RDONLY)
-libc.mmap.restype = ctypes.c_void_p
-at = libc.mmap(None, ctypes.c_size_t(len(content)), mmap.PROT_READ, mmap.MAP_SHARED, fd, ctypes.c_long(0))
-os.close(fd)
-subprocess.check_call(["cv", "mount", "restart", f"{cluster}/a"])  # the next daemon gives back all files
-subprocess.check_call(["cmp", f"{cluster}/a/b/small", f"{cluster}/bucket/small"])
-subprocess.check_call(["cv", "--dir", cluster, "free", ":/b/large"])
-assert ctypes.string_at(at, len(content)) == content
-PY
-    cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"
+    outlast_unused_locks
+    kill_daemon worker
+    restart a
+    crash a
+    press
+    cluster_start
+    mapping_is_good
+    until_ok 30 is_unlocked
+    press
+    run ! passes large
+    grep damaged "$CLUSTER"/log/*worker*
+    c load :/b/large
+    passes large
+}
+
+@test "a file stays locked while it is mapped through an overlay" {
+    bucket
+    c load :/b/large
+    mkdir over upper work
+    mount -t overlay -o "lowerdir=$CLUSTER/a/b,upperdir=upper,workdir=work" overlay over
+    map over/large
+    [ "$(counter opens_passed_total)" = 1 ]
+    outlast_unused_locks
+    is_locked
+    printf x | dd of=over/large conv=notrunc status=none
+    cmp -i 1 over/large bucket/large
+    mapping_is_good
+    until_ok 30 is_unlocked
+    cmp "$large" bucket/large
+}
+
+@test "without memory to lock, or with a process for that which is stopped or killed, a file is still read" {
+    bucket
+    c load :/b/large
+    sed 's/^MemAvailable:.*/MemAvailable: 30000 kB/' /proc/meminfo >meminfo
+    mount --bind meminfo /proc/meminfo
+    run ! passes large
+    [ "$(counter opens_unlocked_total)" = 1 ]
+    umount /proc/meminfo
+    passes large
+    kill -9 "$(lockers)"
+    passes large
+    frozen=$(lockers)
+    kill -STOP "$frozen"
+    run ! passes large
+    passes large
+}
+
+@test "a passed file outlives the daemon, and its mapping the eviction and the object" {
+    bucket
+    c load :/b/large
+    exec 7<"$large"
+    restart a 7<&-
+    crash a
+    cmp - bucket/large <&7
+    [ "$(counter read_bytes_total)" = 0 ]
+    map "$large" 7<&-
+    exec 7<&-
+    restart a # the next daemon gives back all files
+    cmp "$CLUSTER/a/b/small" bucket/small
+    c free :/b/large
+    head -c $LARGE /dev/urandom >new
+    mv new bucket/large
+    c refresh :/b
+    until_ok 10 cmp "$large" bucket/large
+    mapping_is_good
+}
+
+@test "when an attachment becomes writable, a new reader of a passed file gets what others write" {
+    bucket
+    c load :/b/large
+    exec 7<"$large"
+    [ "$(counter opens_passed_total)" = 1 ]
+    c mount update :/b --rw 7<&-
+    host other 7<&-
+    cp bucket/large good
+    for file in good "$CLUSTER/other/b/large"; do until_ok 10 eval 'echo new | dd of="$file" conv=notrunc status=none'; done
+    cmp "$large" good
+    exec 7<&-
+    until_ok 10 dd if=good of="$large" count=1 conv=notrunc
 }
 
 # bats test_tags=long
 @test "a file that was passed through moves to another tier and expires once it is closed" {
     tiers_up
     bucket
-    cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"
-    until_ok 10 reads_while_stopped b/large
+    until_ok 10 passes large
     restart a # gives back all files
-    cmp "$CLUSTER/a/b/small" "$CLUSTER/bucket/small"
+    cmp "$CLUSTER/a/b/small" bucket/small
     until_ok 20 eval 'c load --tier HDD :/b/large && lies_in :/b/large HDD'
-    until_ok 10 reads_while_stopped b/large
-    cmp "$CLUSTER/a/b/large" "$CLUSTER/bucket/large"
+    until_ok 10 passes large
     restart a
-    cmp "$CLUSTER/a/b/small" "$CLUSTER/bucket/small"
+    cmp "$CLUSTER/a/b/small" bucket/small
     c mount update :/b --ttl 1s
     until_ok 30 eval '[ "$(c fs du --cached :/b/large --json | jq ".[0].cached")" = 0 ]'
 }

@@ -166,13 +166,14 @@ all_say() {
     cvc refresh :/b
     mkdir one.mnt
     host_command 1
-    start fuse "${host[@]}" cv-fuse -c n1/node.yaml -s cluster.key_file=reader.key -s fuse.http_port=0 -s fuse.passthrough=true :/b "$PWD/one.mnt"
+    start fuse "${host[@]}" cv-fuse -c n1/node.yaml -s cluster.key_file=reader.key -s fuse.http_port=0 :/b "$PWD/one.mnt"
     until_ok 20 grep -q ': ready$' fuse.log
     mounted=/proc/${started[fuse]}/root$PWD/one.mnt
     for _ in 1 2; do dd if="$mounted/other" iflag=direct bs=1M status=none | cmp - other; done
     stop w2 KILL
     stop w3 KILL
     for name in model other; do dd if="$mounted/$name" iflag=direct bs=1M status=none | cmp - $name; done
+    cmp "$mounted/model" model
     if grep -q 'requests up to.* passthrough' fuse.log; then
         curl -s "http://127.0.0.1:${wport[1]}/metrics" | grep '_count{op="block_open_whole"} [1-9]'
     fi

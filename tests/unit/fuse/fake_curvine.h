@@ -18,6 +18,7 @@
 #include "client/rpc/client_query.h"
 #include "client/session/client_closes.h"
 #include "client/session/client_provisional.h"
+#include "client/session/client_report.h"
 #include "client/session/client_resume.h"
 #include "wire/meta_flags.h"
 
@@ -220,6 +221,10 @@ struct client_light_counts client_light_counts(const struct curvine *cv)
 bool client_may_cite_kernel(const struct curvine *cv)
 {
     return false;
+}
+
+void client_report_read(struct curvine *cv, uint64_t inode, uint64_t bytes)
+{
 }
 
 int client_file_whole(const struct curvine_file *file)

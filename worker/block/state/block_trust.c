@@ -20,7 +20,7 @@
  *   worker's without CAP_FOWNER, or a program on libcurvine under a seccomp filter. The worker checks for such clients
  *   when they open the block.
  * On tmpfs, and where mincore shows nothing, worker.verify=disk acts as once. Readers on tmpfs still notice a hole in
- * cached data, unless they read by passthrough or curvine_extents. A chunk is also verified before a part of it
+ * cached data, unless they read by curvine_extents. A chunk is also verified before a part of it
  * changes. If written data is damaged, a write then fails, and a truncation marks the rest of the chunk as lost.
  */
 #include "worker/block/state/block_trust.h"
