@@ -119,7 +119,9 @@ static void show_dropped(struct follower *f, const char *what, const char *path)
 {
     struct buf line cleanup(buf_fini) = {0};
     char *shown_path cleanup(freep) = out_printable(path), *shown cleanup(freep) = out_printable(what);
-    if (f->progress.form != PROGRESS_JSON)
+    if (f->progress.form != PROGRESS_JSON && f->record->job.kind != JOB_COPY)
+        progress_note(&f->progress, "%s: %s", shown_path ?: "", shown ?: "");
+    else if (f->progress.form != PROGRESS_JSON)
         progress_note(&f->progress, "copied %s and files like it, but %s", shown_path ?: "", shown ?: "");
     else if (json_write_text(&line, path) == 0 && buf_printf(&line, ", \"reason\": ") == 0 &&
              json_write_text(&line, what) == 0)
@@ -144,6 +146,13 @@ static int show_stored_note(const struct rec_job_note *note, void *arg)
     struct follower *f = arg;
     f->notes++;
     show_note(f, note);
+    return 0;
+}
+
+static int show_stored_remark(const struct rec_job_note *note, void *arg)
+{
+    if (!note->error)
+        show_note(arg, note);
     return 0;
 }
 
@@ -347,6 +356,8 @@ int job_start(struct job_order *o, struct curvine *cv, const struct cluster_map 
         return say_detached(o);
     if (here)
         r = job_drive(&(struct job_driver){cv, true, on_tick, show_note, &f, o->names}, &record, &o->spec);
+    if (here && record.job.flags & JOB_EVERYWHERE && record.job.notes) /* the driver has shown only the failures */
+        (void)job_record_notes(cv, &record.job, 0, show_stored_remark, &f);
     f.notes = record.job.notes;
     if (record.job.id && !job_has_ended(&record.job))
         r = follow(&f);

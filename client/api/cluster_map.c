@@ -11,6 +11,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "wire/written_copy.h"
 #include "client/rpc/client_questions.h"
 #include "client/rpc/client_thread.h"
 
@@ -133,6 +134,7 @@ static struct block_place place_of(const struct blocks *b, uint32_t index, const
             },
         .replicas = e ? e->replicas : TEXT(""),
         .written = e != NULL,
+        .copy_version = e ? written_copy_version(&b->layout, e) : 0,
     };
     if (e && e->replicas.n >= 8)
         p.worker = best_replica(b->map, e->replicas);

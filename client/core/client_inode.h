@@ -38,7 +38,8 @@ struct client_extent {
     uint32_t holes, sent;   /* unallocated bytes below `valid`; the end of the data that was sent */
     uint32_t synced_length; /* bytes beyond this length were added since the last fsync */
     uint64_t version, epoch;
-    uint64_t min_epoch; /* the version of the last write that is known to have been acknowledged */
+    uint64_t copy_version; /* the version of the block's host copies (wire/written_copy.h); 0: it has none */
+    uint64_t min_epoch;    /* the version of the last write that is known to have been acknowledged */
     /* unsynced: the block's version at our first write since the last fsync began. syncing: its version at the first
      * write from before that fsync that is not synced yet. 0: there is no such write. */
     uint64_t unsynced, syncing;
@@ -58,13 +59,14 @@ struct client_local_call {
     uint32_t valid;          /* for block_open: the block's length that the request named */
 };
 
-/* Whether the worker of this host keeps a copy of a clean block that another host owns: client_copy.c. */
+/* Whether the worker of this host keeps a copy of a block that another host has: client_copy.c. */
 struct client_copy {
     struct client_worker *worker; /* the worker that was queried; NULL: none was */
     uint64_t version;
     uint64_t fetched; /* bytes read from other hosts since the worker gave `verdict` */
     uint8_t verdict;  /* enum block_keep */
     bool requesting;
+    bool loads; /* the request said that the whole file is being loaded */
 };
 
 /* A block that a worker on this host has, or was queried for. */
@@ -204,6 +206,8 @@ struct client_ahead {
     uint32_t misses;              /* reads that have had to wait */
     uint32_t guess_calls;         /* speculative prefetch calls in flight */
     bool guess_refused;
+    /* Set while readers load the whole file, so that its blocks are gathered on this host. It continues that. */
+    void (*gather)(struct client_inode *in);
     uint64_t rest_earned; /* how many bytes of the rest of the file may be prefetched */
     /* The range that is prefetched while we fetch the unread rest of the file: its start and its length. It wraps
      * around at the file's end. */

@@ -123,6 +123,7 @@ int client_extent_put(struct client_inode *in, const struct rec_extent *r, bool 
     if (!e->recount && !e->counted)
         e->holes = r->holes;
     e->min_epoch = same ? max(e->min_epoch, r->min_epoch) : r->min_epoch;
+    e->copy_version = 0;
     e->version = r->version;
     e->epoch = r->epoch;
     e->session = in->cv->session;

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/layout/client_layout.h"
+#include "wire/written_copy.h"
 
 #define LEASE_MIN_MS   200
 #define LAYOUT_TIME_MS 3000
@@ -48,6 +49,16 @@ static bool awaits_grant_response(const struct client_inode *in, const struct re
            r->epoch > e->epoch;
 }
 
+/* Lets the block be read from a host copy, if the layout allows that and has all that we know of the block. */
+static int allow_copies(struct client_inode *in, const struct rec_layout *l, const struct rec_extent *r)
+{
+    struct client_extent *e = client_extent_find(in, r->block);
+    const bool is_current =
+        e->epoch == r->epoch && e->valid == r->valid_length && l->overwrites >= in->overwrites.reported;
+    e->copy_version = is_current && !e->ours ? written_copy_version(l, r) : 0;
+    return 0;
+}
+
 int client_layout_apply(struct client_inode *in, const struct rec_layout *l, bool whole)
 {
     if (l->block_shift && (l->block_shift < CLIENT_SHIFT_MIN || l->block_shift > CLIENT_SHIFT_MAX))
@@ -71,7 +82,7 @@ int client_layout_apply(struct client_inode *in, const struct rec_layout *l, boo
         client_extents_drop(in, l, l->first_block, end);
     rec_for_each (extent, e, &l->extents)
         if (r == 0 && !awaits_grant_response(in, &e))
-            r = client_extent_put(in, &e, false);
+            r = client_extent_put(in, &e, false) ?: allow_copies(in, l, &e);
     if (whole || l->first_block <= in->layout.known_end || !in->layout.next_known) {
         in->layout.next_known = l->next_block != 0;
         in->layout.known_end = l->next_block ? l->next_block : 0;

@@ -28,7 +28,9 @@
  *      32 times all that was read   if the longest stretch without a gap is a quarter of that, and a 256th of the file
  *      8 times that stretch         otherwise, if the stretch is a 64th of the file
  *
- * Readers that begin at the footer get only the second, because they pick parts by an index (Parquet, ORC, zip).
+ * Readers that begin at the footer get only the second, because they pick parts by an index (Parquet, ORC, zip). In the
+ * first case the file is being *loaded*, so its rest is gathered in this host's page cache: from the local disk, and as
+ * host copies from other workers.
  *
  * A scan of some columns repeats its jumps in each row group. It gets the next ranges of that pattern, at most as much
  * as it has read.
@@ -99,6 +101,12 @@ static uint64_t range_bytes(uint64_t window)
                                 : min(max(window / RANGES, (uint64_t)CLIENT_FILL_BYTES), (uint64_t)RANGE_BYTES);
 }
 
+static bool is_loaded(const struct client_inode *in)
+{
+    const struct client_ahead *a = &in->ahead;
+    return !a->footer_first && a->coverage.bytes >= max(in->layout.size / DENSE_PART, a->coverage.total / 4);
+}
+
 /* Returns how many bytes of the rest of the file this reader may prefetch. */
 static uint64_t rest_earned(const struct curvine_file *f)
 {
@@ -106,7 +114,7 @@ static uint64_t rest_earned(const struct curvine_file *f)
     const uint64_t size = f->inode->layout.size, stretch = a->coverage.bytes, total = a->coverage.total;
     if (!a->coverage.closed_gap || get(&f->jumps) < REST_JUMPS || f->random || stretch < JUMP_BYTES)
         return 0;
-    if (!a->footer_first && stretch >= max(size / DENSE_PART, total / 4))
+    if (is_loaded(f->inode))
         return min(total * DENSE_RATIO, size);
     return stretch >= size / REST_PART ? min(stretch * REST_RATIO, size) : 0;
 }
@@ -206,20 +214,10 @@ static void call_end(struct ahead_call *a)
     client_inode_unref(in);
 }
 
-/* Does the open block still have the version and epoch of the layout? */
-static bool is_current(const struct client_block *b)
-{
-    const struct client_extent *e = client_extent_find(b->inode, b->index);
-    if (!b->open || !b->map)
-        return false;
-    return e ? e->version == b->version && e->epoch == b->epoch
-             : b->inode->layout.base_version == b->version && b->epoch == 0;
-}
-
 static bool is_requested(const struct ahead_call *a)
 {
     const struct client_block *b = a->block;
-    return is_current(b) && b->version == a->call.version && b->epoch == a->call.epoch;
+    return client_plan_is_current(b) && b->version == a->call.version && b->epoch == a->call.epoch;
 }
 
 static void on_opened(struct rpc_call *call, int result, const struct rpc_frame *f)
@@ -269,7 +267,7 @@ static bool request_chunks(struct client_inode *in, struct client_worker *w, uin
     struct rpc_client *conn = b ? client_worker_conn(w, w->local) : NULL;
     if (!conn)
         return false;
-    uint64_t there = b->ahead_chunks | (is_current(b) && client_trust_holds(b) ? b->readable : 0),
+    uint64_t there = b->ahead_chunks | (client_plan_is_current(b) && client_trust_holds(b) ? b->readable : 0),
              chunks = bits_run(first, count);
     if (!(chunks & ~there))
         return true;
@@ -287,9 +285,8 @@ static bool request_chunks(struct client_inode *in, struct client_worker *w, uin
                                .count = to - from,
                                .flags = BLOCK_AHEAD | (guess ? BLOCK_GUESS : 0) |
                                         (w == client_block_home(b, KEEP_NOW) ? BLOCK_HOST_COPY : 0)};
-    client_block_desc(in, index, &m.block);
-    a->call.version = m.block.version;
-    a->call.epoch = m.block.epoch;
+    client_block_desc_at(in, index, w, &m.block);
+    client_block_requests(&a->call, &m.block);
     b->ahead_chunks |= a->chunks;
     b->ahead_calls++;
     in->cv->content->ahead_calls++;
@@ -419,19 +416,39 @@ void client_ahead_run(struct curvine_file *f, uint64_t from)
 
 /* ---- speculative prefetching ---- */
 
-/* Asks the worker that would serve a read at `at` to prefetch the range. guess: the prefetch is speculative. Returns
- * the bytes covered; 0: no request is possible now. */
-static uint64_t request_range(struct client_inode *in, uint64_t at, uint64_t n, bool guess)
+/* Asks the worker that would serve a read of s to prefetch it. guess: the prefetch is speculative. Returns the bytes
+ * covered; 0: no request is possible now. */
+static uint64_t request_seg(struct client_inode *in, const struct client_seg *s, bool guess)
 {
     uint64_t owners[CLIENT_OWNERS_MAX];
+    const bool clean = s->kind == SEG_MISS && !client_extent_find(in, s->block);
+    struct client_worker *w = clean ? client_block_local(in, s->block) : NULL;
+    if (clean && !w && client_block_owners(in, s->block, owners))
+        w = client_worker_find(in->cv, owners[0]);
+    return w && w->up ? ahead_at_worker(in, w, s, guess) : s->n;
+}
+
+/* As request_seg(), but brings the range at `at` into this host's page cache if its worker agrees. */
+static uint64_t gather_seg(struct client_inode *in, uint64_t at, struct client_seg s)
+{
+    if (s.kind == SEG_ZEROS || (s.kind == SEG_FILE && client_trust_stayed(&s, clock_ns())))
+        return s.n;
+    if (s.kind == SEG_FILE)
+        client_trust_doubt(&s);
+    s.block = (uint32_t)(at >> in->layout.shift);
+    s.offset = (uint32_t)(at % client_block_bytes(in));
+    struct client_worker *w = client_block_local(in, s.block);
+    if (w)
+        return ahead_at_worker(in, w, &s, true);
+    return client_copy_request(in, s.block, s.offset) ? 0 : request_seg(in, &s, true);
+}
+
+static uint64_t request_range(struct client_inode *in, uint64_t at, uint64_t n, bool guess)
+{
     if (in->layout.next_known || !client_map_ready(in->cv))
         return 0;
     const struct client_seg s = client_plan(in, at, n);
-    const bool clean = s.kind == SEG_MISS && !client_extent_find(in, s.block);
-    struct client_worker *w = clean ? client_block_local(in, s.block) : NULL;
-    if (clean && !w && client_block_owners(in, s.block, owners))
-        w = client_worker_find(in->cv, owners[0]);
-    return w && w->up ? ahead_at_worker(in, w, &s, guess) : s.n;
+    return guess && in->ahead.gather ? gather_seg(in, at, s) : request_seg(in, &s, guess);
 }
 
 static uint64_t guess_range(struct client_inode *in, uint64_t at, uint64_t end)
@@ -459,8 +476,11 @@ static void earn_rest(struct curvine_file *f)
 {
     struct client_ahead *a = &f->inode->ahead;
     const uint64_t first = a->coverage.first;
-    if (!(f->inode->layout.flags & LAYOUT_PREFETCH))
+    const struct client_layout *l = &f->inode->layout;
+    if (!(l->flags & LAYOUT_PREFETCH) && (!(l->flags & LAYOUT_FINISHED) || l->base_bytes))
         return;
+    if (rest_earned(f) && is_loaded(f->inode))
+        a->gather = fetch_rest;
     /* Start the prefetch before the range that was read: in the file of an ML model, the other tensors of the same
      * layer lie on both sides of it. */
     if (!a->rest_bytes)

@@ -210,8 +210,7 @@ void client_blocks_free(struct client_inode *in)
 
 struct client_worker *client_block_home(const struct client_block *b, enum block_keep least)
 {
-    bool keeps = b && b->copy.verdict >= least && b->copy.version == b->inode->layout.base_version &&
-                 !client_extent_find(b->inode, b->index);
+    bool keeps = b && b->copy.verdict >= least && b->copy.version == client_plan_copy_version(b->inode, b->index);
     return keeps && client_worker_is_local(b->copy.worker) ? b->copy.worker : NULL;
 }
 
@@ -225,6 +224,32 @@ struct client_worker *client_block_local(struct client_inode *in, uint32_t index
     if (!w && client_block_owners(in, index, owners))
         w = client_worker_find(in->cv, owners[0]);
     return !w || !client_worker_is_local(w) || (b && clock_ns() < b->remote_until_ns) ? NULL : w;
+}
+
+void client_block_desc_at(struct client_inode *in, uint32_t index, const struct client_worker *w, struct rec_block *ret)
+{
+    const struct client_extent *e = client_extent_find(in, index);
+    uint64_t owners[CLIENT_OWNERS_MAX];
+    client_block_desc(in, index, ret);
+    if (!e || client_extent_has(e, w->id) || !e->copy_version)
+        return;
+    ret->copy_version = e->copy_version;
+    ret->holder = client_block_owners(in, index, owners) ? owners[0] : e->replicas[0];
+}
+
+void client_block_requests(struct client_local_call *c, const struct rec_block *block)
+{
+    c->version = block->copy_version ?: block->version;
+    c->epoch = block->copy_version ? CLIENT_COPY_EPOCH : block->epoch;
+    c->valid = block->valid_length;
+}
+
+/* Returns whether w may be asked for the block. A worker that is asked for a replica that it lacks reports a loss, and
+ * the layout may have changed since we chose w for its host copy. */
+static bool may_serve(const struct client_block *b, const struct client_worker *w)
+{
+    const struct client_extent *e = client_extent_find(b->inode, b->index);
+    return !e || e->copy_version || client_extent_has(e, w->id);
 }
 
 /* ---- opening and filling ---------------------------------------------------------------------------------------------------- */
@@ -272,7 +297,7 @@ static struct client_backing *likely_file(const struct client_block *b, const st
 
 int client_block_open(struct client_block *b, struct client_local_call *c, uint64_t deadline_ns)
 {
-    struct rpc_client *conn = client_worker_conn(c->worker, true);
+    struct rpc_client *conn = may_serve(b, c->worker) ? client_worker_conn(c->worker, true) : NULL;
     if (!conn)
         return -CV_NO_WORKER;
     struct client_backing *have = likely_file(b, c->worker);
@@ -282,11 +307,9 @@ int client_block_open(struct client_block *b, struct client_local_call *c, uint6
     if (r < 0)
         return r;
     struct msg_block_open m = {.have = have ? have->file : 0, .order = c->opening.order};
-    client_block_desc(b->inode, b->index, &m.block);
+    client_block_desc_at(b->inode, b->index, c->worker, &m.block);
     client_trust_request(b, c->worker, &m);
-    c->version = m.block.version;
-    c->epoch = m.block.epoch;
-    c->valid = m.block.valid_length;
+    client_block_requests(c, &m.block);
     rpc_client_call(conn, &c->rpc, MSG_block_open, msg_block_open_desc(), &m, deadline_ns);
     return 0;
 }
@@ -419,7 +442,7 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
         client_io_extend_all(&b->waiting, clock_ns());
         return call_failed(b, result);
     }
-    if (result < 0 && b->call.worker == client_block_home(b, KEEP_NOW)) {
+    if (result < 0 && (b->call.worker == client_block_home(b, KEEP_NOW) || b->call.epoch == CLIENT_COPY_EPOCH)) {
         b->copy.verdict = KEEP_NOT;
         return call_ended(b, 0);
     }
@@ -436,7 +459,7 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
 
 static void fill_block(struct client_block *b, uint64_t missing)
 {
-    struct rpc_client *conn = client_worker_conn(b->call.worker, true);
+    struct rpc_client *conn = may_serve(b, b->call.worker) ? client_worker_conn(b->call.worker, true) : NULL;
     if (!conn) {
         call_failed(b, 0);
         return;
@@ -453,7 +476,8 @@ static void fill_block(struct client_block *b, uint64_t missing)
     const struct client_io *io = list_empty(&b->waiting) ? NULL : list_entry(b->waiting.next, struct client_io, link);
     if (io)
         m.flags |= io->jumped ? BLOCK_RANDOM : only_checks_object(io) ? BLOCK_CHECK_ONLY : 0;
-    client_block_desc(b->inode, b->index, &m.block);
+    client_block_desc_at(b->inode, b->index, b->call.worker, &m.block);
+    m.flags |= m.block.copy_version ? BLOCK_HOST_COPY : 0;
     b->call.rpc.done = on_filled;
     rpc_client_call(conn, &b->call.rpc, MSG_block_fill, msg_block_fill_desc(), &m, attempt_deadline(b->deadline_ns));
 }

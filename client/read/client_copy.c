@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides whether the client reads a block from a *host copy*, which its own host's worker keeps of another worker's
- * block (docs/operating/sizing.md). Before the first read of a clean block that another host owns, the worker of this
+ * block (docs/operating/sizing.md). Before the first read of a block that another host has, the worker of this
  * host (the *home* worker) gets a block_keep, which asks whether it keeps a copy. If it does, we read from it as if it
  * were the owner. Otherwise we read from the owner, which may still redirect us to the home worker when many hosts read
  * the block. After any error at the home worker, we read from the owner.
@@ -41,6 +41,8 @@ static void on_verdict(struct rpc_call *call, int result, const struct rpc_frame
     b->copy.requesting = b->busy = false;
     b->need = 0;
     client_io_wake(&b->waiting);
+    if (in->ahead.gather)
+        in->ahead.gather(in);
     client_inode_unref(in);
 }
 
@@ -55,16 +57,20 @@ static bool is_owned_here(struct client_inode *in, uint32_t index)
 struct client_block *client_copy_request(struct client_inode *in, uint32_t index, uint32_t offset)
 {
     struct client_block *b = client_block_find(in, index);
-    bool requested = b && b->copy.worker && b->copy.version == in->layout.base_version;
-    if (b && (b->busy || (requested && b->copy.fetched < client_base_length(in, index))))
+    const struct client_extent *e = client_extent_find(in, index);
+    const uint64_t version = client_plan_copy_version(in, index);
+    const bool requested = b && b->copy.worker && b->copy.version == version;
+    const bool again = requested && b->copy.fetched >= (e ? e->valid : client_base_length(in, index));
+    const bool loads = in->ahead.gather && !(requested && (b->copy.loads || b->copy.verdict != KEEP_IF_CROWDED));
+    if (b && (b->busy || (requested && !again && !loads)))
         return b->copy.requesting ? b : NULL;
-    struct client_worker *w = client_extent_find(in, index) ? NULL : client_copy_worker(in->cv);
+    struct client_worker *w = version ? client_copy_worker(in->cv) : NULL;
     struct rpc_client *conn = w && !is_owned_here(in, index) ? client_worker_conn(w, true) : NULL;
-    if (!conn || !(b = client_block_get(in, index)))
+    if (!conn || (e && client_extent_has(e, w->id)) || !(b = client_block_get(in, index)))
         return NULL;
-    struct msg_block_keep m = {.offset = offset, .again = requested};
-    client_block_desc(in, index, &m.block);
-    b->copy = (struct client_copy){.worker = w, .version = m.block.version, .requesting = true};
+    struct msg_block_keep m = {.offset = offset, .again = again ? AGAIN_READ : loads ? AGAIN_LOADS : 0};
+    client_block_desc_at(in, index, w, &m.block);
+    b->copy = (struct client_copy){.worker = w, .version = version, .requesting = true, .loads = in->ahead.gather};
     b->busy = true;
     client_inode_ref(in);
     b->call.rpc.done = on_verdict;

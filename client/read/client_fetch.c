@@ -177,12 +177,12 @@ static void next_owner(struct client_fetch *f, int error)
     loop_timer_start(f->cv->loop, &f->timer, min(clock_ns() + pause_ms * NS_PER_MS, f->deadline_ns));
 }
 
-/* Returns the client's state of the block that f fetches, if the block's content comes from a store. NULL: the block is
- * a written one, its state was freed, or what we know of this host's copy is for another version of the block. */
+/* Returns the client's state of the block that f fetches, for its host copy. NULL: its state was freed,
+ * or what we know of this host's copy is for another version of the block. */
 static struct client_block *block_of(const struct client_fetch *f)
 {
     struct client_block *b = client_block_find(f->inode, f->block.index);
-    return b && !f->block.epoch && b->copy.version == f->block.version ? b : NULL;
+    return b && b->copy.version == f->copy_version ? b : NULL;
 }
 
 static void try_home_worker(struct client_fetch *f)
@@ -295,13 +295,17 @@ static void attempt(struct client_fetch *f)
                                .length = min(f->n - f->got, f->step ?: f->n),
                                .flags = f->flags | BLOCK_PATIENT};
     const struct client_worker *home = client_block_home(block_of(f), KEEP_IF_CROWDED);
+    if (f->home && f->block.epoch) {
+        m.block.copy_version = f->copy_version;
+        m.block.holder = f->owners[0];
+    }
     if (f->home)
         m.flags |= BLOCK_HOST_COPY;
     else if (home && home != w && f->n >= CROWD_BYTES && !f->was_crowded)
         m.home = home->id;
     const struct client_extent *e = f->inode->layout.replicated ? client_extent_find(f->inode, f->block.index) : NULL;
     f->sent_ns = now;
-    const bool has_others = f->block.epoch ? e && e->replica_count > 1 : !f->home;
+    const bool has_others = !f->home && (!f->block.epoch || (e && e->replica_count > 1));
     if (has_others && (f->at + 1 < f->owner_count || f->block.unsettled))
         loop_timer_start(f->cv->loop, &f->timer, now + CLIENT_WATCH_MS * NS_PER_MS);
     f->transfer.done = on_read;
@@ -320,6 +324,7 @@ void client_fetch_start(struct client_fetch *f, struct client_inode *in, uint32_
     f->cv = in->cv;
     f->inode = in;
     client_block_desc(in, block, &f->block);
+    f->copy_version = client_plan_copy_version(in, block);
     const struct client_block *b = client_block_find(in, block);
     if (b && clock_ns() < b->verify_until_ns)
         f->flags |= BLOCK_VERIFY;

@@ -37,6 +37,26 @@ static struct client_seg plan_file(const struct client_inode *in, struct client_
                                .at = at};
 }
 
+static bool is_current(const struct client_block *b, const struct client_extent *e)
+{
+    if (!b->open || !e)
+        return b->open && b->version == b->inode->layout.base_version && !b->epoch;
+    if (b->epoch == CLIENT_COPY_EPOCH)
+        return b->version == e->copy_version;
+    return b->version == e->version && b->epoch == e->epoch && client_extent_reads_from(e, b->worker);
+}
+
+bool client_plan_is_current(const struct client_block *b)
+{
+    return is_current(b, client_extent_find(b->inode, b->index));
+}
+
+uint64_t client_plan_copy_version(const struct client_inode *in, uint32_t index)
+{
+    const struct client_extent *e = client_extent_find(in, index);
+    return e ? e->copy_version : in->layout.base_version;
+}
+
 struct client_seg client_plan(const struct client_inode *in, uint64_t offset, uint64_t length)
 {
     uint32_t n = (uint32_t)min(length, (uint64_t)1 << 30);
@@ -56,8 +76,7 @@ struct client_seg client_plan(const struct client_inode *in, uint64_t offset, ui
     n = min(n, content - at);
     struct client_block *b = client_block_find(in, block);
     struct client_seg miss = {.kind = SEG_MISS, .n = n, .block = block, .offset = at};
-    if (b && b->open && b->version == (e ? e->version : in->layout.base_version) && b->epoch == (e ? e->epoch : 0) &&
-        (!e || client_extent_reads_from(e, b->worker))) {
+    if (b && is_current(b, e)) {
         struct client_seg s = plan_file(in, b, at, n);
         if (s.kind != SEG_MISS)
             return s;

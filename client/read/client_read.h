@@ -37,6 +37,11 @@ struct client_worker *client_block_local(struct client_inode *in, uint32_t index
 /* Returns the worker on this host that may keep a host copy of b (client_copy.c), if its response to block_keep was at
  * least `least`. Otherwise, or if b is NULL, returns NULL. */
 struct client_worker *client_block_home(const struct client_block *b, enum block_keep least);
+/* Describes the block for a read at worker w: as w's host copy, if the block is written and w has no replica. */
+void client_block_desc_at(struct client_inode *in, uint32_t index, const struct client_worker *w,
+                          struct rec_block *ret);
+/* Notes in the call which version of a block it requests. */
+void client_block_requests(struct client_local_call *c, const struct rec_block *block);
 /* Has the local worker w make these chunks of b readable by descriptor. io waits, and continues with resume() when the
  * attempt has ended. */
 void client_block_need(struct client_block *b, struct client_worker *w, uint64_t chunks, struct client_io *io,
@@ -77,6 +82,14 @@ struct client_seg {
     uint64_t at;                /* the offset in `bytes`, or in the file */
 };
 
+/* In client_block.epoch: the block is open as the host copy of a written block, and `version` is the copy's. */
+#define CLIENT_COPY_EPOCH UINT64_MAX
+
+/* Returns whether b is open, with the content that the layout names. Call it under the inode's lock, or on the loop. */
+bool client_plan_is_current(const struct client_block *b);
+/* Returns the version that a host copy of the block must have; 0: the block may have none. */
+uint64_t client_plan_copy_version(const struct client_inode *in, uint32_t index);
+
 /* Returns where the first bytes of [offset, offset + length) are. offset must be below the file's size. The result has
  * at least one byte, and at most CLIENT_IO_MAX of zeros. Call it under the inode's lock, or on the loop. */
 struct client_seg client_plan(const struct client_inode *in, uint64_t offset, uint64_t length);
@@ -113,6 +126,7 @@ struct client_fetch {
     uint64_t sent_ns;
     uint64_t lost_since_ns; /* since when no owner of the block responds; 0: no failure yet */
     struct rec_block block;
+    uint64_t copy_version; /* the version of the block's host copies */
     uint64_t owners[CLIENT_OWNERS_MAX];
     struct client_worker *home; /* this host's worker, which is tried for a copy before the owners; may be NULL */
     unsigned owner_count, at, rounds;
@@ -218,6 +232,8 @@ bool client_trust_stayed(const struct client_seg *s, uint64_t now_ns);
 /* Marks the chunks of s as unreadable after their pages have left the page cache. The next block_open has the worker
  * verify their checksums again. */
 void client_trust_lose(const struct client_seg *s);
+/* Marks them as unreadable before a block_fill with BLOCK_GUESS, for which the worker checks the page cache itself. */
+void client_trust_doubt(const struct client_seg *s);
 /* Returns whether this range of a worker's file must be copied with a read of the descriptor, and not through the
  * mapping. On tmpfs, touching a mapped hole would fill it with zeros and hide the loss. Call it under the inode's
  * lock. */

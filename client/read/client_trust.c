@@ -72,6 +72,14 @@ bool client_trust_needs_copy(const struct client_seg *s)
 
 /* ---- on the loop ---- */
 
+void client_trust_doubt(const struct client_seg *s)
+{
+    struct client_block *b = s->local;
+    pthread_rwlock_wrlock(&b->inode->lock);
+    b->readable &= ~bits_touched(s->offset, s->n, CLIENT_FILL_BYTES);
+    pthread_rwlock_unlock(&b->inode->lock);
+}
+
 void client_trust_lose(const struct client_seg *s)
 {
     struct client_block *b = s->local;

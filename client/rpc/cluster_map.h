@@ -36,6 +36,7 @@ struct block_place {
     uint64_t worker;
     struct text replicas; /* for a written block: all workers that hold it, as packed u64; borrowed for the call */
     bool written;
+    uint64_t copy_version; /* for a written block: the version of its host copies; 0: it may have none */
 };
 bool cluster_has_replica(const struct block_place *b, uint64_t worker);
 int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t inode,

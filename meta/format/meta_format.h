@@ -41,9 +41,10 @@
 
 /* The feature level says which formats a cluster may write. docs/internals/formats.md lists the levels. Rows of all
  * levels stay readable, but a leader raises a lower level to META_LEVEL_MIN before it serves (op/meta_op_level.c). */
-#define META_LEVEL_MIN           13
-#define META_LEVEL_TEMP_PREFIXES 14 /* adds LEDGER_TEMP_PREFIX to inode rows, and ENTRY_TEMP_PREFIX to entries */
-#define META_FEATURE_LEVEL       15 /* the highest level that this program knows */
+#define META_LEVEL_MIN            13
+#define META_LEVEL_TEMP_PREFIXES  14 /* adds LEDGER_TEMP_PREFIX to inode rows, and ENTRY_TEMP_PREFIX to entries */
+#define META_LEVEL_WRITTEN_COPIES 15 /* workers keep host copies of written blocks */
+#define META_FEATURE_LEVEL        15 /* the highest level that this program knows */
 
 /* The level that a daemon supports with this value of its option feature_level_max. */
 static inline uint32_t meta_level_max(uint32_t option)

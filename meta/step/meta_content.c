@@ -32,6 +32,7 @@
 #include "meta/writeback/writeback.h"
 #include "attachment/attachment_prefetch.h"
 #include "wire/meta_flags.h"
+#include "wire/written_copy.h"
 
 uint32_t base_length_of(const struct meta_inode *i, uint32_t block)
 {
@@ -62,6 +63,14 @@ uint64_t content_size_limit(const struct meta *m, const struct meta_inode *i)
     return i->quota ? quota_size_limit(usage_bytes(i), quota_headroom(m, i->quota).bytes) : 0;
 }
 
+/* Returns whether hosts may copy the file's written blocks. A new leader first has to learn of the writers. */
+static bool is_finished(const struct run *u, const struct meta_inode *i)
+{
+    return i->flags & INODE_HAS_EXTENTS && i->size >= WRITTEN_COPY_BYTES_MIN &&
+           u->m->level >= META_LEVEL_WRITTEN_COPIES && !handle_writer(&u->m->sessions, i->id, 0) &&
+           !notice_inheriting(u);
+}
+
 void layout_head(const struct run *u, const struct meta_inode *i, bool writer, struct rec_layout *ret)
 {
     *ret = (struct rec_layout){
@@ -87,6 +96,8 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
         ret->flags |= LAYOUT_PREFETCH;
     if (writeback_spills(i))
         ret->flags |= LAYOUT_SPILLS;
+    if (is_finished(u, i))
+        ret->flags |= LAYOUT_FINISHED;
     if (i->flags & INODE_COUNTED)
         ret->flags |= LAYOUT_COUNTED;
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Runs the jobs load, pin and verify. Each block of a file is one unit of work, a *part*: the worker that owns the
- * block fetches or checks it. With JOB_EVERYWHERE a clean block is a part for each worker. These parts follow each
+ * block fetches or checks it. With JOB_EVERYWHERE a block is a part for each worker. These parts follow each
  * other, so the workers copy a block from each other while it is fetched.
  *
  * After a timeout, an ended session or a change of the leader, a load tries a block at least three times.
@@ -9,12 +9,14 @@
 #include <stdio.h>
 
 #include "attachment/tier.h"
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/rpc/client_questions.h"
 #include "job/job_pass.h"
 #include "wire/data_flags.h"
-#include "wire/meta_flags.h"
+#include "wire/replica.h"
+#include "wire/written_copy.h"
 
 #define BLOCK_MS         300000 /* one attempt at a block */
 #define AGAIN_MS         1000
@@ -35,19 +37,33 @@ struct part {
      * ignored because the worker was lost or had no space. */
     int error;
     uint64_t requested_ms;
+    uint64_t replicas[REPLICAS_MAX]; /* the workers of a written block */
 };
 
-/* Returns a file's part with this number. With JOB_EVERYWHERE each block has a part for each worker. A block with
- * written data is handled only once, so its other parts are empty. */
+static bool is_among(uint64_t worker, const uint64_t *workers, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (workers[i] == worker)
+            return true;
+    return false;
+}
+
+/* Returns a file's part with this number. With JOB_EVERYWHERE each block has a part for each worker. A written block
+ * that may have no host copies is handled only once, so its other parts are empty. */
 static struct part part_of(const struct job_pass *p, const struct job_item *item, uint32_t number)
 {
     const uint32_t place = number % job_copies(p);
     struct part part = ((const struct part *)item->data)[number / job_copies(p)];
     part.counts = place == job_copies(p) - 1;
-    if (p->everyone.n && !part.place.written)
+    if (p->everyone.n && (!part.place.written || part.place.copy_version))
         part.worker = ((const uint64_t *)(const void *)p->everyone.p)[place];
     else if (!part.counts)
         part.end = part.begin;
+    if (part.place.copy_version && !is_among(part.worker, part.replicas, REPLICAS_MAX)) {
+        part.place.block.copy_version = part.place.copy_version;
+        part.place.block.holder = part.place.worker;
+    }
+    part.place.worker = part.worker ?: part.place.worker;
     return part;
 }
 
@@ -79,6 +95,7 @@ struct splitting {
     struct job_pass *pass;
     struct buf parts;
     uint64_t bytes;
+    bool is_unfinished; /* a written block cannot be copied to every worker */
 };
 
 static int add_part(const struct block_place *place, void *arg)
@@ -86,13 +103,24 @@ static int add_part(const struct block_place *place, void *arg)
     struct splitting *c = arg;
     const struct rec_block *b = &place->block;
     const struct job_range range = job_range_of(c->pass->spec, b->file_bytes);
-    /* Written data exists only in the cache, so a load skips it, but a verify checks it. */
-    const uint32_t length = place->written && c->pass->began.job.kind == JOB_VERIFY ? b->valid_length : b->base_length;
+    const struct job_pass *p = c->pass;
+    /* No copy of a written block is pinned, since nothing would unpin it after the next write. */
+    const bool copies = place->written && p->everyone.n && p->began.job.kind != JOB_PIN;
+    c->is_unfinished |= copies && !place->copy_version && b->file_bytes >= WRITTEN_COPY_BYTES_MIN;
+    /* Written data exists only in the cache, so a load skips it unless it makes copies, but a verify checks it. */
+    const bool is_handled = place->written && (p->began.job.kind == JOB_VERIFY || (copies && place->copy_version));
+    const uint32_t length = is_handled ? b->valid_length : b->base_length;
     const uint64_t start = (uint64_t)b->index * b->block_bytes;
     const uint64_t begin = max(range.begin, start), end = min(range.end, start + length);
     if (begin >= end)
         return 0;
-    const struct part part = {*place, (uint32_t)(begin - start), (uint32_t)(end - start)};
+    struct part part = {*place, (uint32_t)(begin - start), (uint32_t)(end - start)};
+    part.place.copy_version = copies ? place->copy_version : 0;
+    for (size_t i = min(place->replicas.n / 8, (uint32_t)REPLICAS_MAX); copies && i-- > 0;) {
+        part.replicas[i] = get_le64(place->replicas.p + 8 * i);
+        if (is_among(part.replicas[i], (const void *)p->everyone.p, job_copies(p)))
+            part.place.worker = part.replicas[i];
+    }
     c->bytes += end - begin;
     return buf_append(&c->parts, &part, sizeof(part));
 }
@@ -127,6 +155,9 @@ static int split_file(void *pass, struct job_item *item)
         r = -EFBIG;
     if (r < 0)
         return job_run_note(p->run, item, r, "find its blocks: %s", cv_error_text(r));
+    if (c.is_unfinished)
+        (void)job_run_note(p->run, item, 0,
+                           "its written data is only on its replicas, because a program still writes it");
     if (p->began.job.kind != JOB_VERIFY)
         job_run_resize(p->run, item, c.bytes);
     return 0;
@@ -210,7 +241,8 @@ static struct msg_block_fill request_of(const struct job_pass *p, const struct p
 static int fill_range(struct job_pass *p, struct job_item *item, const struct part *part, uint32_t begin, uint32_t end)
 {
     const struct msg_block_fill m = request_of(p, part, begin, end);
-    const uint64_t cost = job_run_limit(p->run) ? min(m.count * CHUNK, m.block.base_length - m.first * CHUNK) : 0;
+    const uint32_t length = part->place.copy_version ? m.block.valid_length : m.block.base_length;
+    const uint64_t cost = job_run_limit(p->run) ? min(m.count * CHUNK, length - m.first * CHUNK) : 0;
     uint64_t fetched = 0;
     int r = cost ? job_run_pace(p->run, cost, UINT32_MAX) : 0;
     r = r ? r : fill_with_retries(p, part, &m, &fetched);

@@ -66,6 +66,10 @@ enum block_response_flag {
  * only if many hosts read the block (BLOCK_CROWDED), or at once. */
 enum block_keep { KEEP_NOT = 0, KEEP_IF_CROWDED = 1, KEEP_NOW = 2 };
 
+/* The values of block_keep.again. The client has read as much as the block has before; or it loads the whole file in
+ * jumps, as loaders of models do. */
+enum block_again { AGAIN_READ = 1, AGAIN_LOADS = 2 };
+
 /* Before a worker fetches a clean block from the store, it queries this many peers, in the block's placement order. */
 #define BLOCK_PEERS_QUERIED 3u
 

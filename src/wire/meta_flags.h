@@ -105,6 +105,7 @@ enum layout_flag {
     /* The file is too large for the cache. Clients must not keep the descriptors of its cache files, because a worker
      * cannot free the space of a cache file that is open. */
     LAYOUT_SPILLS = 1024,
+    LAYOUT_FINISHED = 2048, /* nobody has the written file open for writing, so hosts may copy it: written_copy.h */
 };
 
 /* The bits of write_commit.valid. */

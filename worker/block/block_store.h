@@ -326,6 +326,7 @@ enum block_read_flags {
     /* Do not verify checksummed chunks: the reader checks whole chunks against block_read_crcs(), or the file was
      * exported. Chunks that a power cut may have damaged are still verified. */
     BLOCK_READ_UNCHECKED = 1,
+    BLOCK_READ_RECHECK = 4, /* block_read_prepare() also verifies the chunks that have left the page cache unnoticed */
     BLOCK_READ_UNCOUNTED = 2, /* the read is not a client's, so eviction does not count it */
 };
 

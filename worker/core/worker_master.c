@@ -26,6 +26,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "wire/written_copy.h"
 #include "worker/conf/worker_clone.h"
 #include "worker/core/worker_report.h"
 
@@ -327,6 +328,15 @@ static void seek(struct worker_master *m)
 
 /* ---- removals --------------------------------------------------------------------------------------------------- */
 
+/* Drop the host copies of a file that was deleted, truncated or uploaded. No reader will ask for those that stay, and
+ * eviction takes them. */
+static void drop_written_copies(struct worker_volumes *v, uint64_t inode)
+{
+    struct block_cursor copies = {.inode = inode | WRITTEN_COPY_INODE, .one_file = true};
+    if (worker_volumes_list(v, &copies, &(struct block_info){0}, 1) == 1)
+        (void)worker_volumes_remove(v, inode | WRITTEN_COPY_INODE, BLOCK_REMOVE_CLEAN);
+}
+
 /* Carry out the removals in order, up to one whose block is in use. The next heartbeat repeats that one and all after
  * it. */
 static int drop_all(struct worker_volumes *v, void *arg)
@@ -336,6 +346,8 @@ static int drop_all(struct worker_volumes *v, void *arg)
     int r = 0;
     for (uint32_t i = 0; r >= 0 && i < lot->count; i++) {
         const struct rec_worker_drop *d = &lot->all[i];
+        if (!d->fenced_to)
+            drop_written_copies(v, d->inode);
         r = d->fenced_to             ? 0
             : d->saved               ? worker_volumes_outdate(v, d->inode, d->saved)
             : d->epoch == UINT64_MAX ? worker_volumes_remove(v, d->inode, BLOCK_REMOVE_DELETED)

@@ -104,6 +104,8 @@ static void query_holders(struct block_sources *s)
 struct rec_block block_source_block(const struct block_source *source, const struct rec_block *b)
 {
     struct rec_block requested = *b;
+    if (source->kind == SOURCE_OWNER) /* the holder of a written block sends its replica */
+        requested.copy_version = requested.holder = 0;
     if (source->twin.inode) {
         requested.inode = source->twin.inode;
         requested.version = requested.base_version = source->twin.version;
@@ -208,7 +210,10 @@ static void query_owner(struct block_sources *s)
 {
     const struct msg_block_feed m = {*s->block, s->core->worker};
     uint64_t order[OWNERS_TRIED];
-    unsigned n = fill_peers_order(s->core->peers, m.block.inode, m.block.index, PEERS_OWNING, OWNERS_TRIED, order);
+    order[0] = s->written.holder;
+    unsigned n =
+        order[0] ? 1
+                 : fill_peers_order(s->core->peers, m.block.inode, m.block.index, PEERS_OWNING, OWNERS_TRIED, order);
     unsigned at = n && s->failed_count && order[0] == s->failed_owners[0];
     if (at < n)
         query_source(s, (struct block_source){SOURCE_OWNER, order[at]}, MSG_block_feed, &m, on_owner_response);
@@ -220,7 +225,7 @@ static void query_sources(struct block_sources *s)
 {
     if (s->host_copy && s->failed_count < OWNERS_TRIED)
         query_owner(s);
-    if (!s->open)
+    if (!s->open && !s->written.epoch)
         query_holders(s);
     end_when_all_responded(s);
 }

@@ -3,7 +3,8 @@
  * Finds the workers that a clean block may come from. Chunks that none of them has come from the under file system.
  *
  *      for a host copy     the parent that the block's owner names (reader_trees.h), then the owner. Both fetch what
- *                          they lack
+ *                          they lack. For a written block, the holder that the reader names is the owner, and no
+ *                          other source follows
  *      otherwise           those that have some of it already: the first in its order, and the holders after an upload.
  *                          They neither fetch nor wait for a fetch, so workers whose maps differ cannot wait for each
  *                          other
@@ -45,6 +46,7 @@ struct block_sources {
     const struct rec_block *block;
     bool host_copy;
     void (*found)(struct block_sources *s); /* called when the search has ended; may free s */
+    struct rec_block written;               /* the written block of which `block` is a host copy, or zeros */
 
     enum { SOURCES_UNKNOWN, SOURCES_FINDING, SOURCES_FOUND } state;
 

@@ -69,7 +69,8 @@ static bool is_read_again(struct host_copies *c, const struct msg_block_keep *m,
     struct remote_read *v = recent_blocks_get(&c->visits, &key, sizeof(*v), bound(worker_host_copies));
     if (!v)
         return false;
-    bool again = v->known && (m->again || v->offset == m->offset) && c->travelled - v->travelled <= share;
+    bool again = v->known && (m->again == AGAIN_READ || (!m->again && v->offset == m->offset)) &&
+                 c->travelled - v->travelled <= share;
     v->known = true;
     v->offset = m->offset;
     v->travelled = c->travelled;
@@ -99,7 +100,9 @@ enum block_keep host_copies_judge(struct host_copies *c, const struct msg_block_
     if (here)
         (void)recent_blocks_find(&c->copies, &key);
     else if (m->block.base_length <= share)
-        verdict = is_read_again(c, m, share) ? KEEP_NOW : KEEP_IF_CROWDED;
+        verdict = is_read_again(c, m, share) || (m->again == AGAIN_LOADS && m->block.file_bytes <= share)
+                      ? KEEP_NOW
+                      : KEEP_IF_CROWDED;
     pthread_mutex_unlock(&c->lock);
     return verdict;
 }

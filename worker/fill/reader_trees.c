@@ -42,7 +42,7 @@ static void forget_oldest(struct reader_trees *t)
 static struct tree *tree_of(struct reader_trees *t, const struct rec_block *b)
 {
     const struct block_key key = {.inode = b->inode, .index = b->index, .version = b->version};
-    if (b->epoch || b->base_length < LENGTH_MIN)
+    if ((b->epoch ? b->valid_length : b->base_length) < LENGTH_MIN)
         return NULL;
     struct tree *found = recent_blocks_find(&t->blocks, &key);
     if (!found && t->blocks.table.count >= bound(worker_trees))

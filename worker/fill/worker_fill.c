@@ -168,6 +168,8 @@ static void request_origin(struct flight *f)
     }
     if (f->known || f->requesting || !(wanted & ~f->taken & ~block_sources_chunks(&f->sources)))
         return;
+    if (f->sources.written.epoch) /* no store has a written block */
+        return flight_fail(f, ~f->taken & ~block_sources_chunks(&f->sources), -CV_NO_WORKER);
     f->requesting = true;
     f->holds++;
     worker_origins_get(f->fill->origins, f->block.inode, f->block.base_version, deadline_ns, &f->origin_wait);
@@ -324,7 +326,7 @@ static struct flight *flight_get(struct worker_fill *f, const struct fill_wait *
     n->fill = f;
     n->block = w->block;
     n->origin_wait.done = with_origin;
-    n->sources = (struct block_sources){f->o.core, &n->block, w->host_copy, with_sources};
+    n->sources = (struct block_sources){f->o.core, &n->block, w->host_copy, with_sources, w->written};
     loop_timer_init(&n->trial, on_trial_timeout);
     list_init(&n->waits);
     list_init(&n->runs);
@@ -393,7 +395,7 @@ static void want(struct loop_job *job)
     list_push_back(&n->waits, &w->link);
     if (w->patient)
         loop_timer_start(f->loop, &w->poll_timer, w->began_ns / 2 + w->deadline_ns / 2);
-    if (!w->guess && !w->load && !w->purpose)
+    if (!w->guess && !w->load && !w->purpose && !w->written.epoch)
         fill_prefetch_wanted(f->prefetch, &w->block, w->chunks);
     raise_priority(n, w);
     if (n->known)

@@ -16,8 +16,9 @@ struct worker_fill;
 /* A request that waits for chunks to be fetched. Zero it before its first use. */
 struct fill_wait {
     struct rec_block block;
-    uint64_t chunks; /* the wanted chunks: bit c stands for chunk c */
-    bool ahead;      /* read-ahead: the chunks are fetched after those that readers need */
+    struct rec_block written; /* the written block of which `block` is a host copy, or zeros */
+    uint64_t chunks;          /* the wanted chunks: bit c stands for chunk c */
+    bool ahead;               /* read-ahead: the chunks are fetched after those that readers need */
     /* A speculative prefetch of a file that nobody has requested; it ends at once if the block is being fetched. */
     bool guess;
     bool random;           /* a small random read, which need not wait for its whole chunk (BLOCK_RANDOM) */

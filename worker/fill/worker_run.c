@@ -453,7 +453,7 @@ static void pull(struct fetch_run *r, uint64_t left)
         .loop = r->all->loop,
         .peers = r->all->o.core->peers,
         .source = r->source,
-        .block = &r->flight->block,
+        .block = r->flight->sources.written.epoch ? &r->flight->sources.written : &r->flight->block,
         .left = left,
         .bytes = r->bytes,
         .flags = r->fetch.priority == UFS_AHEAD ? BLOCK_AHEAD : r->kind.purpose,

@@ -7,6 +7,7 @@
 #include <errno.h>
 
 #include "base/error.h"
+#include "wire/written_copy.h"
 #include "worker/fill/fill_prefetch.h"
 #include "worker/block/write/block_interrupted.h"
 #include "worker/request/worker_compare.h"
@@ -22,9 +23,22 @@ int worker_check_interrupted(struct worker_core *c, uint64_t inode)
     return worker_volumes_each(c->volumes, has_interrupted, &inode) ? -CV_NOT_OWNER : 0;
 }
 
+/* Returns whether the request only reads, and so may be for the host copy of a written block. */
+static bool may_name_copy(const struct worker_request *q)
+{
+    return q->op == WORKER_OP_block_read || q->op == WORKER_OP_block_open || q->op == WORKER_OP_block_fill ||
+           q->op == WORKER_OP_block_keep || q->op == WORKER_OP_block_verify;
+}
+
 int worker_block_check(struct worker_request *q)
 {
     const struct rec_block *b = &q->block;
+    if (b->copy_version && (!may_name_copy(q) || !b->epoch || !b->holder))
+        return -EINVAL;
+    if (b->copy_version) {
+        q->written = *b;
+        q->block = written_copy_block(&q->written);
+    }
     bool ok = b->inode && b->block_bytes >= BLOCK_BYTES_MIN && b->block_bytes <= BLOCK_BYTES_MAX &&
               (b->block_bytes & (b->block_bytes - 1)) == 0 && b->base_length <= b->block_bytes &&
               b->valid_length <= b->block_bytes && (b->base_length == 0 || b->base_version) &&

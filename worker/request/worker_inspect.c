@@ -16,6 +16,7 @@
 #include "base/hash.h"
 #include "rpc/rpc_buffer.h"
 #include "wire/check.h"
+#include "wire/written_copy.h"
 #include "worker/fill/saved_blocks.h"
 #include "worker/request/worker_request.h"
 
@@ -201,7 +202,7 @@ static int held_work(struct worker_request *q)
     for (unsigned n = 0; r == 0 && n < INODES_PAGE; n++, m.first = info.inode + 1) {
         uint8_t id[8];
         r = worker_volumes_list(q->net->core->volumes, &(struct block_cursor){.inode = m.first}, &info, 1);
-        if (r <= 0 || info.inode == UINT64_MAX)
+        if (r <= 0 || info.inode & WRITTEN_COPY_INODE)
             return min(r, 0);
         put_le64(id, info.inode);
         r = buf_append(&q->out, id, sizeof(id));

@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "wire/written_copy.h"
 #include "worker/block/store/block_curve.h"
 #include "worker/request/worker_request.h"
 
@@ -178,10 +179,12 @@ static int free_work(struct worker_request *q)
     int r = msg_free_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0 && (m.inodes.n % 8 || m.inodes.n / 8 > INODES_MAX))
         r = -EINVAL;
-    for (uint32_t i = 0; r == 0 && i < m.inodes.n; i += 8) {
+    for (uint32_t i = 0; r == 0 && i < 2 * (m.inodes.n / 8); i++) {
         struct rec_presence before, after;
-        uint64_t inode = get_le64(m.inodes.p + i);
+        uint64_t inode = get_le64(m.inodes.p + (size_t)8 * (i / 2)) | (i % 2 ? WRITTEN_COPY_INODE : 0);
         r = presence_of(v, inode, &before);
+        if (r == 0 && i % 2 && !before.blocks)
+            continue;
         if (r == 0)
             r = worker_volumes_remove(v, inode, BLOCK_REMOVE_CLEAN);
         bool busy = r == -CV_BUSY;

@@ -286,6 +286,7 @@ void worker_request_fetch(struct worker_request *q, bool ahead, void (*back)(str
     q->back = back;
     q->wait = (struct fill_wait){
         .block = q->block,
+        .written = q->written,
         .chunks = q->missing,
         .ahead = ahead,
         .random = q->flags & BLOCK_RANDOM && !q->change && !q->block.epoch,

@@ -98,8 +98,9 @@ struct worker_request {
 
     /* The following fields come from the message. */
     struct rec_block requested;
-    struct rec_block block; /* `requested`, or after worker_block_resolve() the version that is read for it */
-    uint32_t content;       /* the length of the block's data: valid_length, or base_length without an epoch */
+    struct rec_block written; /* the written block of which `requested` is a host copy, or zeros */
+    struct rec_block block;   /* `requested`, or after worker_block_resolve() the version that is read for it */
+    uint32_t content;         /* the length of the block's data: valid_length, or base_length without an epoch */
     uint32_t offset, length, flags;
     uint32_t first, count; /* the chunks of a block_fill */
     uint64_t session;      /* the connection's session */

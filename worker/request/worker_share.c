@@ -29,7 +29,7 @@ void worker_keep_begin(struct worker_request *q)
     q->offset = m.offset;
     q->flags = m.again;
     r = r ?: worker_block_check(q);
-    if (r < 0 || m.block.epoch || m.offset >= q->content)
+    if (r < 0 || q->block.epoch || m.offset >= q->content)
         return worker_request_end(q, r ?: -EINVAL, NULL, NULL);
     host_copies_skip(q->net->core->host_copies, m.skipped);
     worker_request_work(q, keep_work, worker_request_respond_out);

@@ -344,7 +344,8 @@ static int fill_work(struct worker_request *q)
         return r;
     uint32_t first = (uint32_t)__builtin_ctzll(chunks) * BLOCK_CHUNK_BYTES;
     uint32_t last = 64 - (uint32_t)__builtin_clzll(chunks); /* the chunks of a request are consecutive */
-    r = block_read_prepare(q->store, &key, first, last * BLOCK_CHUNK_BYTES - first, 0);
+    r = block_read_prepare(q->store, &key, first, last * BLOCK_CHUNK_BYTES - first,
+                           q->flags & BLOCK_GUESS ? BLOCK_READ_RECHECK : 0);
     if (r < 0 && r != -ENODATA)
         return r;
     r = worker_block_missing_prepared(q->store, &q->block, chunks, &q->missing);

@@ -282,6 +282,12 @@ int block_read_prepare(struct block_store *s, const struct block_key *key, uint3
         return r;
     pthread_mutex_lock(&s->lock);
     const uint64_t end = min((uint64_t)offset + length, (uint64_t)BLOCK_BYTES_MAX);
+    if (flags & BLOCK_READ_RECHECK && b->file && b->file->fd >= 0 && end > offset) {
+        struct block_file *f = b->file;
+        f->users++;
+        block_trust_check_chunks(s, b, bits_touched(offset, (uint32_t)(end - offset), BLOCK_CHUNK_BYTES));
+        block_file_unuse_locked(s, f);
+    }
     for (uint32_t c = offset / BLOCK_CHUNK_BYTES; r == 0 && c * BLOCK_CHUNK_BYTES < end; c++) {
         r = check_beside_others(s, b, key, c, flags);
         damaged |= r == -CV_DATA_DAMAGED;
