@@ -54,7 +54,6 @@
 #include "fuse/daemon/cvfs_link.h"
 #include "fuse/daemon/cvfs_report.h"
 #include "fuse/mlock/cvfs_mlock.h"
-#include "fuse/ops/cvfs_splice.h"
 #include "fuse/supervisor/cvfs_supervisor.h"
 #include "meta/format/meta_format.h"
 #include "rpc/rpc_supervisor.h"
@@ -269,7 +268,7 @@ static int mount_anew(struct serving *s, int given_fd)
     r = make_file_system(s);
     r = r < 0 ? r : cvfs_start(s->link.fs);
     if (r == 0)
-        cvfs_mount_read_ahead(s->link.mount, min(s->state->write_max, CVFS_SPLICE_MAX));
+        cvfs_mount_read_ahead(s->link.mount, min(s->state->write_max, CVFS_READ_AHEAD_BYTES));
     return r;
 }
 

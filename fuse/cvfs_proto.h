@@ -16,6 +16,8 @@
 #define CVFS_FOPEN_KEEP_CACHE             (1u << 1)
 #define CVFS_FOPEN_NOFLUSH                (1u << 5) /* no FLUSH at close(2); since Linux 5.16 */
 #define CVFS_FOPEN_PARALLEL_DIRECT_WRITES (1u << 6) /* since Linux 6.2 */
+#define CVFS_READ_AHEAD_BYTES             (512u << 10) /* how far we let the kernel read ahead, and so the usual size of a READ */
+
 /* Since Linux 6.9; the last word of open_out is then the backing id. */
 #define CVFS_FOPEN_PASSTHROUGH (1u << 7)
 

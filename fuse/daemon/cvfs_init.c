@@ -16,7 +16,6 @@
 #include "base/log.h"
 #include "client/rpc/client_query.h"
 #include "fuse/daemon/cvfs_daemon.h"
-#include "fuse/ops/cvfs_splice.h"
 
 #define INIT_WAIT_MS 10000
 #define MINOR_MIN    31 /* the oldest protocol version: Linux 5.4 has max_pages, and all structs as we use them */
@@ -39,7 +38,7 @@ static const struct feature {
 /* Limits the kernel's background requests, so that read-ahead leaves slots and memory to other requests. */
 uint32_t cvfs_background_max(const struct cvfs_options *options, uint32_t write_max)
 {
-    uint64_t reads = cvfs_budget(options).request_bytes * 2 / 3 / min(write_max, CVFS_SPLICE_MAX);
+    uint64_t reads = cvfs_budget(options).request_bytes * 2 / 3 / min(write_max, CVFS_READ_AHEAD_BYTES);
     return min(max((uint32_t)min(reads, (uint64_t)cvfs_requests_max(options) / 2), 4u),
                host_defaults()->fuse_requests / 4);
 }

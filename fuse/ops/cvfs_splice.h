@@ -10,9 +10,6 @@
 #include "client/cache/client_stamp.h"
 #include "client/curvine.h"
 
-#define CVFS_SPLICE_MAX                                                                                                \
-    (512u << 10) /* with the header, this fills the largest pipe that Linux gives a user by default */
-
 bool cvfs_splice_fits(const struct curvine_piece *piece);
 
 /* Responds to request `unique` on the FUSE device with a piece that fits. False: the caller has to copy it. */

@@ -252,3 +252,19 @@ locked_files() { for pid in $(lockers); do grep "$CLUSTER" "/proc/$pid/maps"; do
     c mount update :/b --ttl 1s
     until_ok 30 eval '[ "$(c fs du --cached :/b/large --json | jq ".[0].cached")" = 0 ]'
 }
+
+@test "without passthrough, the daemon does not copy reads of 1 MiB through its memory" {
+    bucket
+    c load :/b/large
+    host plain -s fuse.passthrough=false
+    written() { awk '$1 == "wchar:" { print $2 }' "/proc/$(serving plain)/io"; }
+    before=$(written)
+    for how in iflag=fullblock iflag=direct "iflag=direct,skip_bytes skip=1000"; do
+        # shellcheck disable=SC2086
+        dd if="$CLUSTER/plain/b/large" bs=1M $how status=none >got
+        tail -c "$(stat -c %s got)" bucket/large | cmp - got
+        (($(stat -c %s got) >= LARGE - 1000))
+    done
+    echo "copied: $(($(written) - before))"
+    (($(written) - before < LARGE / 2))
+}
