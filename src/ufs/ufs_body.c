@@ -40,9 +40,11 @@ static int add_to_md5(struct ufs_body *b)
     return ok ? 0 : -EOPNOTSUPP;
 }
 
-static int hash_window(void *arg)
+static void sum_window(struct ufs_read *rd)
 {
-    struct ufs_body *b = arg;
+    struct ufs_body *b = container_of(rd, struct ufs_body, read);
+    b->crc = b->crc_before;
+    b->hash = b->hash_before;
     for (size_t at = 0; at < b->read.n; at += SUM_BYTES) { /* fixed steps give the same hash for any window size */
         const size_t n = min(b->read.n - at, SUM_BYTES);
         if (b->wants_crc)
@@ -50,6 +52,12 @@ static int hash_window(void *arg)
         if (b->wants_hash)
             b->hash = hash_bytes(b->at + at ? b->hash : 0, b->window + at, n);
     }
+}
+
+static int hash_window(void *arg)
+{
+    struct ufs_body *b = arg;
+    sum_window(&b->read);
     return b->wants_md5 ? add_to_md5(b) : 0;
 }
 
@@ -77,7 +85,7 @@ static void on_hashed(struct io_op *io, int result)
 static void after_read(struct loop_job *job)
 {
     struct ufs_body *b = container_of(job, struct ufs_body, job);
-    if (b->result < 0 || !(b->wants_md5 || b->wants_crc || b->wants_hash))
+    if (b->result < 0 || b->read.is_summed || !(b->wants_md5 || b->wants_crc || b->wants_hash))
         load_end(b, b->result);
     else if (b->read.n <= HASH_ON_LOOP_MAX)
         load_end(b, hash_window(b));
@@ -120,6 +128,9 @@ void ufs_body_load(struct ufs_body *b, uint64_t at, void (*loaded)(void *arg, in
     b->n = 0;
     b->read = (struct ufs_read){
         .offset = b->offset + at, .n = min(window_bytes(b), b->size - at), .p = b->window, .done = on_read};
+    b->crc_before = b->crc;
+    b->hash_before = b->hash;
+    b->read.sum = b->wants_md5 ? NULL : sum_window; /* an MD5 could not take the window a second time */
     if (streams(b)) {
         b->read.before = at;
         b->read.after = b->size - at - b->read.n;

@@ -33,6 +33,8 @@ struct ufs_body {
 
     /* The fields below are private. */
     bool cancelled;
+    uint32_t crc_before; /* `crc` and `hash` up to the start of the window */
+    uint64_t hash_before;
     void *digest, *arg;
     void (*loaded)(void *arg, int result);
     struct io_op io;

@@ -18,6 +18,10 @@ struct ufs_read {
     void (*done)(struct ufs_read *rd, int result);
     /* The source may set this; it then calls done() soon, but not from inside cancel(). */
     void (*cancel)(struct ufs_read *rd);
+    /* A source that has read all n bytes on another thread may call this there, which saves a change of threads. It
+     * then sets is_summed, unless it reads them again. May be NULL. */
+    void (*sum)(struct ufs_read *rd);
+    bool is_summed;
     struct ufs_watch *watch; /* the watch for ufs_object_read(); may be NULL */
     void *state;             /* the source's private state */
     char message[400];       /* the source may give the reason of a failure */

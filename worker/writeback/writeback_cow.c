@@ -61,10 +61,17 @@ static void piece_read(struct writeback_request *q)
     rd->offset += n;
     rd->p += n;
     rd->n -= n;
+    rd->was_read = NULL;
     if (rd->n)
         writeback_cow_read(s, rd);
     else
         rd->done(rd, 0);
+}
+
+static void piece_was_read(struct writeback_request *q)
+{
+    struct cow_read *rd = container_of(q, struct cow_read, request);
+    rd->was_read(rd);
 }
 
 void writeback_cow_read(struct writeback_cow *s, struct cow_read *rd)
@@ -81,6 +88,8 @@ void writeback_cow_read(struct writeback_cow *s, struct cow_read *rd)
                                               .buffer = rd->p},
                                              piece_read};
     assert(rd->request.request.file);
+    if (rd->was_read && rd->request.request.length == rd->n && s->read_bytes) /* the first read has to open a block */
+        rd->request.was_read = piece_was_read;
     writeback_reader_submit(s->reader, &rd->request);
 }
 

@@ -43,13 +43,15 @@ void writeback_cow_want(struct writeback_cow *s, uint64_t first, uint64_t end);
 void writeback_cow_stop(struct writeback_cow *s, void (*stopped)(struct writeback_cow *s));
 
 /*
- * A read of the file as it was when the upload began. The caller fills the first four fields. done() runs once, perhaps
+ * A read of the file as it was when the upload began. The caller fills the first five fields. done() runs once, perhaps
  * inside the call. Errors: -ESTALE that content is gone; those of the library.
  */
 struct cow_read {
     uint64_t offset, n;
     uint8_t *p;
     void (*done)(struct cow_read *rd, int result);
+    /* May be NULL. Runs on a file thread that has read all bytes. `request.was_near` says whether those are the result. */
+    void (*was_read)(struct cow_read *rd);
     /* The following fields are private to the implementation. */
     struct writeback_cow *cow;
     struct writeback_request request;

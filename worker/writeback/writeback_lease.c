@@ -390,6 +390,7 @@ static void read_done(struct cow_read *read, int result)
 {
     struct reading *x = container_of(read, struct reading, read);
     struct ufs_read *rd = x->rd;
+    rd->is_summed = rd->sum && result == 0 && read->request.was_near;
     if (result == 0)
         follow_growth(x->task);
     if (result == 0 && rd->after) {
@@ -419,13 +420,21 @@ static void read_cancel(struct ufs_read *rd)
     x->waiter.bytes = 0;
 }
 
+static void sum_read(struct cow_read *read)
+{
+    struct ufs_read *rd = container_of(read, struct reading, read)->rd;
+    if (rd->sum)
+        rd->sum(rd);
+}
+
 /* Allocates the state of one read. Without memory, it fails the read and returns NULL. */
 static struct reading *reading_new(struct task *t, struct ufs_read *rd)
 {
     assert(t->in_upload && t->file);
     struct reading *x = malloc(sizeof(*x));
     if (x)
-        *x = (struct reading){.task = t, .rd = rd, .read = {t->segments.offset + rd->offset, rd->n, rd->p, read_done}};
+        *x = (struct reading){
+            .task = t, .rd = rd, .read = {t->segments.offset + rd->offset, rd->n, rd->p, read_done, sum_read}};
     else
         rd->done(rd, -ENOMEM);
     return x;

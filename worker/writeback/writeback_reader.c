@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "base/error.h"
 #include "wire/writeback_flags.h"
 
 #define CALL_MS 10000
@@ -39,6 +40,26 @@ static void start(struct writeback_reader *r, struct writeback_request *q)
     curvine_submit(r->cv, &q->request);
 }
 
+static int near_work(void *arg)
+{
+    struct writeback_request *q = arg;
+    const struct curvine_request *read = &q->request;
+    if (curvine_pread_nowait(read->file, read->buffer, read->length, read->offset) != read->length)
+        return -EAGAIN;
+    q->was_read(q);
+    return 0;
+}
+
+static void near_done(struct io_op *op, int result)
+{
+    struct writeback_request *q = container_of(op, struct writeback_request, near);
+    q->was_near = result == 0;
+    if (!q->was_near && !q->reader->is_stopping)
+        return start(q->reader, q);
+    q->request.result = q->was_near ? (int)q->request.length : -CV_CANCELLED;
+    q->done(q);
+}
+
 static int open_work(void *arg)
 {
     struct writeback_reader *r = arg;
@@ -70,6 +91,8 @@ void writeback_reader_submit(struct writeback_reader *r, struct writeback_reques
     q->reader = r;
     q->job = (struct loop_job){.run = done_run};
     list_init(&q->link);
+    if (q->was_read)
+        return io_work(r->loop, &q->near, near_work, q, near_done);
     if (!opening && r->cv)
         return start(r, q);
     list_push_back(&r->waiting, &q->link);
@@ -85,6 +108,7 @@ void writeback_reader_cancel(struct writeback_request *q)
 
 void writeback_reader_cancel_reads(struct writeback_reader *r)
 {
+    r->is_stopping = true;
     list_for_each (e, &r->running)
         writeback_reader_cancel(list_entry(e, struct writeback_request, link));
 }

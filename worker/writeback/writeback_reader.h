@@ -16,13 +16,19 @@ struct writeback_reader {
     struct io_op opening;
     struct list waiting; /* requests that wait for the session to open */
     struct list running;
+    bool is_stopping;
 };
 
 /* A request to libcurvine. The caller fills `request` and `done`. done() runs once, later, on the loop. */
 struct writeback_request {
     struct curvine_request request;
     void (*done)(struct writeback_request *q);
+    /* If set, a file thread first tries the read without the library's loops, as it can for a block of this host. It
+     * calls this when it has all bytes. */
+    void (*was_read)(struct writeback_request *q);
+    bool was_near; /* output: the file thread has done the read */
     /* The following fields are private to the implementation. */
+    struct io_op near;
     struct writeback_reader *reader;
     struct list link;
     struct loop_job job;
@@ -33,4 +39,4 @@ void writeback_reader_fini(struct writeback_reader *r); /* This call blocks. No 
 void writeback_reader_submit(struct writeback_reader *r, struct writeback_request *q);
 /* Cancels a read or a write. Other requests run to their end, so that no file stays open. */
 void writeback_reader_cancel(struct writeback_request *q);
-void writeback_reader_cancel_reads(struct writeback_reader *r);
+void writeback_reader_cancel_reads(struct writeback_reader *r); /* for the worker's stop */
