@@ -521,8 +521,9 @@ static void start_daemons(const char *ack_mode)
     snprintf(ack, sizeof(ack), "master.ack_mode=%s", ack_mode);
     static char id[] = "0f8fad5b-d9cb-469f-a165-70867728950e";
 #define S(x) (char *)(uintptr_t)(x)
-    run_tool("cv-master", ARGV(S("cv-master"), S("format"), S("--cluster"), id, S("--dir"), m));
-    run_tool("cv-journal", ARGV(S("cv-journal"), S("format"), S("--cluster"), id, S("--dir"), j, S("--single")));
+    run_tool("cv-master", ARGV(S("cv-master"), S("format"), S("--cluster"), id, S("--dir"), m, S("--open")));
+    run_tool("cv-journal",
+             ARGV(S("cv-journal"), S("format"), S("--cluster"), id, S("--dir"), j, S("--single"), S("--open")));
     pids[1] = spawn("cv-journal", ARGV(S("cv-journal"), S("--set"), run_dir, S("--set"), journal, S("--set"),
                                        S("journal.port=0"), S("--set"), S("journal.http_port=0")));
     pids[0] = spawn("cv-master", ARGV(S("cv-master"), S("--set"), run_dir, S("--set"), master, S("--set"),

@@ -29,8 +29,8 @@ class Nodes:
                 "master": {"dir": f"{top}/master", "listen": "127.0.0.1", "port": int(self.addresses[n].split(":")[1]),
                            "http_port": self.http_ports[n], **master_options}}))
         os.environ["CURVINE_CONFIG"] = os.path.abspath("0.yaml")
-        self.id = run(BIN / "cv-master", "format", "--cluster", "new").strip()
-        run(BIN / "cv-journal", "format", "--cluster", self.id, "--single", "--self", self.peers[0])
+        self.id = run(BIN / "cv-master", "format", "--cluster", "new", "--open").strip()
+        run(BIN / "cv-journal", "format", "--cluster", self.id, "--single", "--self", self.peers[0], "--open")
         self.start(0)
         await_response(":/")
         cv("raft", "set-addr", self.peers[0], self.peers[0], "--clients", self.addresses[0])
@@ -52,8 +52,8 @@ class Nodes:
         await_response(path)
 
     def add(self, n: int) -> None:
-        run(BIN / "cv-journal", "join", "-c", f"{n}.yaml", "--cluster", self.id)
-        run(BIN / "cv-master", "-c", f"{n}.yaml", "format", "--cluster", self.id)
+        run(BIN / "cv-journal", "join", "-c", f"{n}.yaml", "--cluster", self.id, "--open")
+        run(BIN / "cv-master", "-c", f"{n}.yaml", "format", "--cluster", self.id, "--open")
         self.start(n)
         await_port(self.http_ports[n])
         cv("raft", "add", self.peers[n], "--clients", self.addresses[n], "--timeout", "30m")
