@@ -13,7 +13,8 @@ static inline uint32_t replacement_mode(uint32_t mode, uint32_t old, bool keeps_
 {
     if (!S_ISREG(old))
         return mode;
-    const uint32_t others = old & S_IROTH ? (old & S_IRWXO) | S_IXOTH : 0;
+    const uint32_t of_others = keeps_group ? old : old & old >> 3; /* the old group's members count as others then */
+    const uint32_t others = of_others & S_IROTH ? (of_others & S_IRWXO) | S_IXOTH : 0;
     const uint32_t group = !keeps_group ? others << 3 : old & S_IRGRP ? (old & S_IRWXG) | S_IXGRP : 0;
     return mode & (~(uint32_t)(S_IRWXG | S_IRWXO) | group | others);
 }

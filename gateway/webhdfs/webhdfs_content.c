@@ -4,6 +4,7 @@
 #include <fcntl.h>
 
 #include "client/tree/tree_walk.h"
+#include "client/tree/replacement.h"
 #include "gateway/webhdfs/webhdfs_call.h"
 
 static int open_file(struct web_call *c, const char *path, uint32_t flags, struct curvine_file **ret,
@@ -68,6 +69,8 @@ int web_create_begin(struct web_call *c)
     r = files_stat(c->cv, c->path, &attr);
     if (r == 0 && (S_ISDIR(attr.mode) || !overwrites(c)))
         return -EEXIST;
+    if (r == 0 && !web_param(c->x, "permission"))
+        mode = replacement_mode_of((uint32_t)mode, &attr, (uint32_t)-1);
     if (r == -ENOENT && !web_flag(c, "createparent", true))
         r = web_stat(c, arena_copy(&c->x->arena, (struct text){c->path, (uint32_t)(strrchr(c->path, '/') - c->path)}),
                      &attr);
@@ -86,9 +89,8 @@ static int close_written(struct web_call *c, int r, unsigned status)
 
 int web_create(struct web_call *c)
 {
-    const uint32_t rights = web_param(c->x, "permission") ? 0 : CURVINE_KEEP_RIGHTS;
     int r = files_do(c->cv, .op = CURVINE_PUBLISH, .file = c->file, .path = c->path,
-                     .path_flags = CURVINE_PARENTS | CURVINE_PREFIXES | rights, .umask = c->x->gateway->umask,
+                     .path_flags = CURVINE_PARENTS | CURVINE_PREFIXES, .umask = c->x->gateway->umask,
                      .flags = overwrites(c) ? CURVINE_ALWAYS : CURVINE_IF_NOT_FOUND);
     return close_written(c, r == -EISDIR ? -EEXIST : r, 201);
 }

@@ -398,9 +398,12 @@ class Features(Choices):
         key, parts = self.key(p), [self.noise[:5 << 20], data] if how == "parts" else [data]
         self.log.append(f"  {how} {key}")
         opened(self.reference + "tmp", os.O_WRONLY | os.O_CREAT, lambda fd: write_all(fd, b"".join(parts), 0))
-        if how != "webhdfs" and os.path.lexists(self.reference + p) and stat.S_ISREG((old := os.lstat(self.reference + p)).st_mode):
-            os.chown(self.reference + "tmp", old.st_uid, old.st_gid)
-            os.chmod(self.reference + "tmp", old.st_mode)
+        if os.path.lexists(self.reference + p) and stat.S_ISREG((old := os.lstat(self.reference + p)).st_mode):
+            if how != "webhdfs":
+                os.chown(self.reference + "tmp", old.st_uid, old.st_gid)
+                os.chmod(self.reference + "tmp", old.st_mode)
+            elif old.st_mode & 0o044 != 0o044 or "system.posix_acl_access" in os.listxattr(self.reference + p):
+                os.chmod(self.reference + "tmp", 0o600)
         os.rename(self.reference + "tmp", self.reference + p)
         if how == "parts":
             Client().upload(key, parts)
