@@ -144,6 +144,28 @@ lead() { # HOST
     loads_go_on
 }
 
+# The old cv, as an account of host 1 that has no key. It works while that host leads.
+as_guest() {
+    exec setpriv --reuid 4002 --regid 4002 --clear-groups env HOME=/nonexistent ./old-cv -c empty.yaml \
+        --cluster unix:/proc/self/cwd/h1/run/master.sock "$@"
+}
+
+finish_beside_guest() {
+    install -m 755 "$OLD/cv" old-cv
+    install -m 644 /dev/null empty.yaml
+    chmod a+x . h1 h1/run
+    lead 1
+    (as_guest fs ls :/plain >/dev/null)
+    start guest as_guest fs watch :/plain
+    until_ok 30 eval "c upgrade finish --dry-run 2>&1 | grep 'uid 4002 on'"
+    run -1 c upgrade finish
+    [ "$(level)" = "$old_level" ]
+    stop guest KILL
+    until_ok 30 c upgrade finish
+    run -1 as_guest fs ls :/plain
+    has CV_KEY_NEEDED
+}
+
 # ---- the loads
 
 # Like an S3 client, it repeats a request whose connection has failed. An answer with an error counts.
@@ -269,7 +291,7 @@ workers_log_no_damage() { ! grep -E 'is damaged|damaged chunks: [1-9]' worker?.l
 
     roll "$OLD" 1 2 3 4
     roll "$CV_BIN" 4 3 2 1
-    until_ok 30 c upgrade finish
+    finish_beside_guest
     [ "$(level)" = "$TOP_LEVEL" ]
     loads_go_on # host 5 still has the old client
     lead 2
