@@ -208,9 +208,15 @@ void client_blocks_free(struct client_inode *in)
     free(in->blocks);
 }
 
+uint64_t client_block_copy_version(const struct client_inode *in, uint32_t index)
+{
+    const struct client_extent *e = client_extent_find(in, index);
+    return e ? e->copy_version : in->layout.base_version;
+}
+
 struct client_worker *client_block_home(const struct client_block *b, enum block_keep least)
 {
-    bool keeps = b && b->copy.verdict >= least && b->copy.version == client_plan_copy_version(b->inode, b->index);
+    bool keeps = b && b->copy.verdict >= least && b->copy.version == client_block_copy_version(b->inode, b->index);
     return keeps && client_worker_is_local(b->copy.worker) ? b->copy.worker : NULL;
 }
 

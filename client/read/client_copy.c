@@ -58,7 +58,7 @@ struct client_block *client_copy_request(struct client_inode *in, uint32_t index
 {
     struct client_block *b = client_block_find(in, index);
     const struct client_extent *e = client_extent_find(in, index);
-    const uint64_t version = client_plan_copy_version(in, index);
+    const uint64_t version = client_block_copy_version(in, index);
     const bool requested = b && b->copy.worker && b->copy.version == version;
     const bool again = requested && b->copy.fetched >= (e ? e->valid : client_base_length(in, index));
     const bool loads = in->ahead.gather && !(requested && (b->copy.loads || b->copy.verdict != KEEP_IF_CROWDED));

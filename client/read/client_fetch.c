@@ -324,7 +324,7 @@ void client_fetch_start(struct client_fetch *f, struct client_inode *in, uint32_
     f->cv = in->cv;
     f->inode = in;
     client_block_desc(in, block, &f->block);
-    f->copy_version = client_plan_copy_version(in, block);
+    f->copy_version = client_block_copy_version(in, block);
     const struct client_block *b = client_block_find(in, block);
     if (b && clock_ns() < b->verify_until_ns)
         f->flags |= BLOCK_VERIFY;

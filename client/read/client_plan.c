@@ -51,12 +51,6 @@ bool client_plan_is_current(const struct client_block *b)
     return is_current(b, client_extent_find(b->inode, b->index));
 }
 
-uint64_t client_plan_copy_version(const struct client_inode *in, uint32_t index)
-{
-    const struct client_extent *e = client_extent_find(in, index);
-    return e ? e->copy_version : in->layout.base_version;
-}
-
 struct client_seg client_plan(const struct client_inode *in, uint64_t offset, uint64_t length)
 {
     uint32_t n = (uint32_t)min(length, (uint64_t)1 << 30);

@@ -34,6 +34,8 @@ struct client_block *client_block_find(const struct client_inode *in, uint32_t i
 struct client_block *client_block_get(struct client_inode *in, uint32_t index);
 /* Returns the worker on this host whose descriptor should serve the block. NULL: read it by message. */
 struct client_worker *client_block_local(struct client_inode *in, uint32_t index);
+/* Returns the version that a host copy of the block must have; 0: the block may have none. */
+uint64_t client_block_copy_version(const struct client_inode *in, uint32_t index);
 /* Returns the worker on this host that may keep a host copy of b (client_copy.c), if its response to block_keep was at
  * least `least`. Otherwise, or if b is NULL, returns NULL. */
 struct client_worker *client_block_home(const struct client_block *b, enum block_keep least);
@@ -87,8 +89,6 @@ struct client_seg {
 
 /* Returns whether b is open, with the content that the layout names. Call it under the inode's lock, or on the loop. */
 bool client_plan_is_current(const struct client_block *b);
-/* Returns the version that a host copy of the block must have; 0: the block may have none. */
-uint64_t client_plan_copy_version(const struct client_inode *in, uint32_t index);
 
 /* Returns where the first bytes of [offset, offset + length) are. offset must be below the file's size. The result has
  * at least one byte, and at most CLIENT_IO_MAX of zeros. Call it under the inode's lock, or on the loop. */
