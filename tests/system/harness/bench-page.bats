@@ -15,15 +15,15 @@ benchmark_prints() { # TITLE [STATUS]
 }
 
 @test "a measured table gets its median and its version, and a resumed run skips it" {
-    benchmark_prints "keys and TLS"
-    tests/bench/update-page --run keys
-    run -0 grep -A4 '^| keys and TLS' $PAGE
+    benchmark_prints "a slow worker"
+    tests/bench/update-page --run sick
+    run -0 grep -A4 '^| a slow worker' $PAGE
     has "| a row | 20 |"
     has "*Version 99.0, medians of 3 rounds"
     [ "$(grep -c '^\*Version' $PAGE)" = "$(grep -c '^\*Version' "$CV_ROOT/$PAGE")" ]
     run -0 tests/bench/update-page --list
     has T=failover
-    lacks T=keys
+    lacks T=sick
 }
 
 @test "a new command gets its table" {
@@ -34,8 +34,8 @@ benchmark_prints() { # TITLE [STATUS]
 }
 
 @test "a benchmark that fails, or leaves out a table, changes nothing" {
-    benchmark_prints "keys and TLS" 1
-    run -1 tests/bench/update-page --run keys
+    benchmark_prints "a slow worker" 1
+    run -1 tests/bench/update-page --run sick
     has "figures are unchanged"
     diff "$CV_ROOT/$PAGE" $PAGE
     benchmark_prints "costs of a sample"
@@ -45,13 +45,13 @@ benchmark_prints() { # TITLE [STATUS]
 }
 
 @test "a table names the steal time, unless it is small" {
-    benchmark_prints "keys and TLS"
+    benchmark_prints "a slow worker"
     cp tests/bench/runner/host.py host.py
     counters() { { cat host.py; echo "machine_cpu_s, stolen_s = iter([0, $1]).__next__, iter([0, $2]).__next__"; } >tests/bench/runner/host.py; }
     counters 75 25
-    tests/bench/update-page --run keys
+    tests/bench/update-page --run sick
     grep '^\*Version 99.0.*, 25 % steal time' $PAGE
     counters 98 2
-    tests/bench/update-page --run keys
+    tests/bench/update-page --run sick
     run ! grep '^\*Version 99.0.*steal' $PAGE
 }
