@@ -35,6 +35,7 @@ on_debian() { # SETUP SCRIPT
         mount -t tmpfs -o mode=755 none root/dev
         for device in null:1:3 urandom:1:9 fuse:10:229; do mknod -m 666 "root/dev/${device%%:*}" c $(tr : " " <<<"${device#*:}"); done
         mount --bind "$1" root/mnt
+        ln -sf ../proc/self/mounts root/etc/mtab
         cp /etc/resolv.conf /etc/hosts root/etc
         chroot root sh -ec "! command -v cc; id user || useradd -u 1000 user; $2" >setup.log 2>&1
         chroot --userspec=1000:1000 root env -i HOME=/home/user PATH=/usr/bin "${@:4}" bash -ec "cd; $3"' \
