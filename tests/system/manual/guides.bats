@@ -44,6 +44,16 @@ load ../manual
     [ "$(s3_fetched | wc -l)" = 1 ]
 }
 
+@test "weights are published three times, the last two stay, and each worker has them" {
+    begin --workers 3
+    mkdir model
+    head -c 3M /dev/urandom >model/model.safetensors
+    run -0 typed weights
+    has "$(sha256sum <model/model.safetensors | cut -d' ' -f1)  $PWD/mnt/rl/step-3/"
+    [ "$(cd mnt/rl && echo step-*)" = "step-2 step-3" ]
+    cv verify -r --quick --everywhere :/rl/step-3
+}
+
 @test "for analytics, only the end of a table's file is fetched" {
     begin
     head -c 8M /dev/urandom >part
