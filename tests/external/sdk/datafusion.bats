@@ -19,6 +19,7 @@ a_request_waits() {
 @test "DataFusion writes and reads Parquet, and outlives the leader" {
     # The job cannot end while the bucket is stopped. It has begun when a request waits there.
     cv fs ls :/data
+    cv fs mkdir :/results
     kill -STOP "${started[s3]}"
     start job "$CARGO_TARGET_DIR/debug/datafusion-example" cv:///data/ cv:///results/table/
     until_ok 20 a_request_waits

@@ -10,6 +10,7 @@ load spark
 counts_lines() { # JAVA CLASS-PATH
     javac --release 8 -Xlint:all,-options -Werror -cp "$2" -d . "$CV_ROOT/sdk/java/examples/Lines.java"
     mkdir unpacked
+    cv fs mkdir -p :/results
     run -0 --separate-stderr "$1" -Dcurvine.native.dir=unpacked -cp ".:$2" Lines cv:///data cv:///results/lines
     [ "$output" = $'a.csv 1000\nb.csv 200000' ]
     [ "$(cv fs cat :/results/lines)" = "$output" ]

@@ -26,6 +26,7 @@ new_project() {
 }
 
 counts_lines() {
+    cv fs mkdir -p :/results
     cargo build -q
     run -0 "$CARGO_TARGET_DIR/debug/lines" /data /results/lines
     [ "$output" = $'a.csv 1000\nb.csv 200000' ]

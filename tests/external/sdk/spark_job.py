@@ -13,7 +13,7 @@ def cv(*words):
     return subprocess.check_output(["cv", *words], text=True)
 
 
-cv("fs", "mkdir", ":/events")
+cv("fs", "mkdir", ":/events", ":/results")
 spark = SparkSession.builder.config(map={
     "spark.ui.enabled": False,
     "spark.sql.shuffle.partitions": 4,
@@ -51,13 +51,13 @@ assert totals(written) == expected
 assert any(Path(spark.conf.get("spark.local.dir")).rglob("shuffle_*.data"))
 
 for _ in range(2):
-    written.write.mode("overwrite").parquet("cv:///copy")
-assert totals(spark.read.parquet("cv:///copy")) == expected
+    written.write.mode("overwrite").parquet("cv:///results/copy")
+assert totals(spark.read.parquet("cv:///results/copy")) == expected
 
 # Structured streaming keeps its checkpoints through FileContext.
-stream = spark.readStream.schema(written.schema).parquet("cv:///copy").writeStream.trigger(availableNow=True)
-stream.start("cv:///streamed", format="parquet", checkpointLocation="cv:///checkpoints").awaitTermination()
-assert totals(spark.read.parquet("cv:///streamed")) == expected
+stream = spark.readStream.schema(written.schema).parquet("cv:///results/copy").writeStream.trigger(availableNow=True)
+stream.start("cv:///results/streamed", format="parquet", checkpointLocation="cv:///results/checkpoints").awaitTermination()
+assert totals(spark.read.parquet("cv:///results/streamed")) == expected
 
 log = ":/events/" + spark.sparkContext.applicationId
 spark.stop()

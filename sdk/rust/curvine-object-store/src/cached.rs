@@ -110,7 +110,7 @@ impl CachedStore {
         let (key, rest) = (with_slash(key.as_ref()), with_slash(&rest));
         Ok(Arc::new(CurvineStore {
             client: self.client.get_or_init(|| client).clone(),
-            root: format!("{top}/{}", &rest[..rest.len().saturating_sub(key.len())]),
+            root: format!(":{top}/{}", &rest[..rest.len().saturating_sub(key.len())]),
             prefix_length: key.len().saturating_sub(rest.len()),
         }))
     }

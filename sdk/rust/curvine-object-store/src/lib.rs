@@ -58,11 +58,12 @@ pub struct CurvineStore {
 
 impl CurvineStore {
     /// The store of all below `root`, which need not exist yet. Symlinks may lead out of it.
-    /// `/a`, `:/a` and `cv:///a` are the same root.
+    /// `/a`, `:/a` and `cv:///a` are the same root, unless `/a` lies below a Curvine mount of this host.
     pub fn new(client: Client, root: &str) -> Result<Self> {
         let plain = [":/", "cv:///", "curvine:///"].iter().find_map(|prefix| root.strip_prefix(prefix));
+        let start = if root.starts_with('/') && root != "/" { "/" } else { ":/" };
         let root = Path::parse(plain.unwrap_or(root))?;
-        Ok(Self { client, root: format!("/{}", list::as_prefix(Some(&root))), prefix_length: 0 })
+        Ok(Self { client, root: format!("{start}{}", list::as_prefix(Some(&root))), prefix_length: 0 })
     }
 
     /// For counters, and for calls that a store lacks.

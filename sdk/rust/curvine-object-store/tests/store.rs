@@ -119,6 +119,8 @@ async fn attributes_follow_a_copy_and_a_rename_into_another_attachment() {
     let attributes = Attributes::from_iter([(Attribute::ContentType, "text/plain"), (Attribute::Metadata("k".into()), "v")]);
     store.put_opts(&"a".into(), "text".into(), attributes.clone().into()).await.unwrap();
     run(&["cv", "mount", "--mode", "scratch", &format!(":{home}/scratch")]);
+    let refusal = store_at("/mistyped").await.put(&"a".into(), "x".into()).await.unwrap_err().to_string();
+    assert!(refusal.contains("cv fs mkdir :/mistyped"), "{refusal}");
     store.copy(&"a".into(), &"b".into()).await.unwrap();
     store.rename(&"b".into(), &"scratch/new/c".into()).await.unwrap();
     assert_eq!(store.get(&"scratch/new/c".into()).await.unwrap().attributes, attributes);
@@ -154,7 +156,7 @@ async fn a_key_counts_wherever_it_is_given() {
     let key = text.lines().find(|line| !line.starts_with('#') && line.contains(':')).unwrap();
     for option in [("curvine.key_file", file.as_str()), ("curvine.key", key)] {
         let (store, path) = CurvineStore::from_url(&url, [option]).await.unwrap();
-        assert_eq!(content(&store, "a").await, "x");
+        assert_eq!(content(&store, path.as_ref()).await, "x");
         assert_matches!(store.delete(&path).await, Err(Error::PermissionDenied { .. }));
     }
     let refusal = CurvineStore::from_url(&url, [("curvine.key", "hunter2")]).await.unwrap_err().to_string();

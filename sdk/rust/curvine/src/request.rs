@@ -76,9 +76,9 @@ pub(crate) unsafe fn slice<'a, T>(p: *const T, n: u32) -> &'a [T] {
 
 /// The library reads the prefixes.
 pub(crate) fn c_path(path: &Path) -> io::Result<CString> {
-    const STARTS: [&str; 6] = ["/", ":/", "cv:///", "curvine:///", "cv://default/", "curvine://default/"];
+    const STARTS: [&str; 4] = ["/", ":/", "cv://", "curvine://"];
     if !STARTS.iter().any(|start| path.as_os_str().as_encoded_bytes().starts_with(start.as_bytes())) {
-        return Err(Error::with_message(-libc::EINVAL, format!("the path {path:?} must begin with a slash, :/ or cv:///")).into());
+        return Err(Error::with_message(-libc::EINVAL, format!("the path {path:?} must begin with a slash, :/ or cv://")).into());
     }
     c_string(path)
 }

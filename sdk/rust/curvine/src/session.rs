@@ -108,7 +108,10 @@ pub(crate) fn with_raw(options: &Options, open: impl FnOnce(&sys::curvine_option
         key_file: pointer(&key_file),
         timeout_ms: options.timeout.as_millis().clamp(1, i32::MAX as u128) as u32,
         memory_bytes: options.memory_bytes,
-        features: sys::CURVINE_GATHER_WRITES | if options.cache_names { sys::CURVINE_CACHE_NAMES } else { 0 },
+        features: sys::CURVINE_GATHER_WRITES
+            | sys::CURVINE_MOUNT_PATHS
+            | sys::CURVINE_GUARD_TOP
+            | if options.cache_names { sys::CURVINE_CACHE_NAMES } else { 0 },
         ..Default::default()
     };
     REASONS.set(Some(Vec::new()));

@@ -49,7 +49,7 @@ fn silent_masters_end_a_call_at_its_deadline() {
     let client = hastily(Ok);
     let _resume = Finally(&["signal-daemon", "CONT", "cv-master"]);
     run(&["signal-daemon", "STOP", "cv-master"]);
-    let error = client.create_dir_all(home()).unwrap_err();
+    let error = client.create_dir_all("/never").unwrap_err();
     assert_eq!(error.kind(), ErrorKind::TimedOut);
     assert!(error.to_string().contains("cv cluster status"), "{error}");
 }

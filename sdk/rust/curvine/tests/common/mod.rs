@@ -2,13 +2,16 @@
 //! The cluster that tests/external/sdk/with-cluster has started. The tests of curvine-object-store use this file, too.
 #![allow(dead_code)]
 use std::process::Command;
+use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// A path that no other test uses.
 pub fn home() -> String {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     assert!(std::env::var_os("CURVINE_LOCAL").is_some(), "the tests need their cluster: make rust-check");
-    format!("/{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed))
+    static TOPS: Once = Once::new();
+    TOPS.call_once(|| run(&["cv", "fs", "mkdir", "-p", ":/tests", ":/default"]));
+    format!("/tests/{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Over a unix socket, only root may act for another user.

@@ -26,6 +26,7 @@ final class Settings {
     // enum curvine_feature
     private static final int CACHE_NAMES = 1;
     private static final int GATHER_WRITES = 2;
+    private static final int GUARD_TOP = 16;
     private static final int OWN_DIRECTORIES = 4;
 
     final String masters;
@@ -51,7 +52,7 @@ final class Settings {
         fallbackMs = (int) keys.number("fallback_after_ms", 1800, Integer.MAX_VALUE);
         fallbackUrls = keys.text("fallback_urls");
         memoryBytes = keys.number("memory_bytes", 128L << 20, Long.MAX_VALUE);
-        features = GATHER_WRITES | (keys.flag("cache_names", true) ? CACHE_NAMES : 0)
+        features = GATHER_WRITES | GUARD_TOP | (keys.flag("cache_names", true) ? CACHE_NAMES : 0)
                 | (keys.flag("own_directories", false) ? OWN_DIRECTORIES : 0);
         closesAtExit = conf.getBoolean("fs.automatic.close", true);
         fallbackUser = keys.text("fallback_user");

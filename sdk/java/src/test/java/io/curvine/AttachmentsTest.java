@@ -122,6 +122,14 @@ class AttachmentsTest extends InDirectory {
     }
 
     @Test
+    void noSaveMakesATopLevelDirectory() throws Exception {
+        attach("fs");
+        assertThatThrownBy(() -> fs.create(new Path("/mistyped/a"))).hasMessageContaining(home + "/s")
+                .hasMessageContaining("cv fs mkdir :/mistyped");
+        assertThat(fs.exists(new Path("/mistyped"))).isFalse();
+    }
+
+    @Test
     void hadoopsTrashWorks() throws Exception {
         attach("fs");
         Trash trash = new Trash(fs, Cluster.conf("fs.trash.interval", "60"));
