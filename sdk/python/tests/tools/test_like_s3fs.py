@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs each program of programs.txt on cv:// and on s3fs. Both write to one S3 server: Curvine through an attachment with --rw."""
 import hashlib
+import json
 import os
 import re
 import subprocess
 import sys
 import uuid
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -18,35 +18,29 @@ import curvine
 
 PROGRAMS = re.findall(r"^== ([^\n]+)\n(?:~ ([^\n]+)\n)?(.*?)(?=^== |\Z)", Path(__file__).with_name("programs.txt").read_text(), re.M | re.S)
 FILES = {"f": b"0123456789", "lines": b"one\ntwo\nthree", "d/a": b"a", "d/b.txt": b"b", "d/e/c": b"c"}
-START = """import fsspec, os, pickle, signal, sys
-sys.excepthook = lambda kind, *rest: print("raised", kind.__name__)
-signal.signal(signal.SIGINT, signal.default_int_handler)
-URL = sys.argv[1]; D = URL[5:]; fs = fsspec.filesystem(URL[:2])
-"""
 
 
 @pytest.fixture(scope="module")
-def both(shared_bucket: Any) -> Iterator[Any]:
+def runner(shared_bucket: Any) -> Iterator[Any]:
     curvine.attach(shared_bucket.url, f"/{shared_bucket.name}", rw=True, params=shared_bucket.params | {"max_staleness": "0"})
-    yield shared_bucket
+    with subprocess.Popen([sys.executable, "-u", Path(__file__).with_name("runner.py")], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          text=True, env=os.environ | shared_bucket.environment | {"AWS_DEFAULT_REGION": "r"}) as process:
+        yield process
 
 
 @pytest.mark.parametrize("name, reason, code", PROGRAMS, ids=[name for name, *_ in PROGRAMS])
-def test_a_program(name: str, reason: str, code: str, both: Any, tmp_path: Path) -> None:
+def test_a_program(name: str, reason: str, code: str, shared_bucket: Any, runner: Any, tmp_path: Path) -> None:
     def run(scheme: str) -> dict[str, Any]:
-        top = uuid.uuid4().hex
-        store.pipe({f"{both.name}/{top}/{key}": data for key, data in FILES.items()})
-        (tmp_path / scheme).mkdir()
-        done = subprocess.run([sys.executable, "-uc", START + code, f"{scheme}://{both.name}/{top}"], cwd=tmp_path / scheme, text=True,
-                              capture_output=True, timeout=100, env=os.environ | both.environment | {"AWS_DEFAULT_REGION": "r"})
-        stored = {str(path.relative_to(both.directory / top)): hashlib.sha256(path.read_bytes()).hexdigest()[:8]
-                  for path in (both.directory / top).rglob("*") if path.is_file()}
-        print(scheme, done.stderr)
-        return {"printed": done.stdout.replace(f"{both.name}/{top}", "D"), "status": done.returncode, "stored": stored}
+        top, here = f"{shared_bucket.name}/{uuid.uuid4().hex}", tmp_path / scheme / "here"
+        s3fs.S3FileSystem(**shared_bucket.options).pipe({f"{top}/{key}": data for key, data in FILES.items()})
+        here.mkdir(parents=True)
+        print(json.dumps([f"{scheme}://{top}", str(here), code]), file=runner.stdin, flush=True)
+        status, directory = int(runner.stdout.readline()), shared_bucket.directory.parent / top
+        stored = {str(path.relative_to(directory)): hashlib.sha256(path.read_bytes()).hexdigest()[:8]
+                  for path in sorted(directory.rglob("*")) if path.is_file()}
+        return {"printed": here.with_name("printed").read_text().replace(top, "D"), "status": status, "stored": stored}
 
-    store = s3fs.S3FileSystem(**both.options)
-    with ThreadPoolExecutor(2) as pool:
-        ours, theirs = pool.map(run, ["cv", "s3"])
+    ours, theirs = run("cv"), run("s3")
     assert not re.search("raised (Name|Syntax|Indentation|Attribute)Error", ours["printed"])
     print(ours, theirs, sep="\n")
     if reason:
