@@ -656,6 +656,8 @@ static PyObject *request_data(PyObject *self, PyObject *unused)
     struct request *r = (struct request *)self;
     if (!succeeded(r))
         return NULL;
+    if (r->q.op == CURVINE_READLINK)
+        return PyBytes_FromStringAndSize(r->q.data.p, r->q.data.n);
     if (r->bytes && (uint32_t)r->q.result == r->q.length)
         return Py_NewRef(r->bytes);
     return PyBytes_FromStringAndSize(r->q.buffer, r->bytes ? r->q.result : 0);
@@ -937,6 +939,7 @@ static const struct {
     {NAMED(ALWAYS)},      {NAMED(IF_ABSENT)},   {NAMED(SET_SIZE)},     {NAMED(CACHE_NAMES)},  {NAMED(GATHER_WRITES)},
     {NAMED(NO_TRASH)},    {NAMED(ONE_STATE)},   {NAMED(REMOVE_BELOW)}, {NAMED(REMOVE_CHECK)}, {NAMED(WITH_TICKET)},
     {NAMED(KEEP_SMALL)},  {NAMED(TICKET_ONLY)}, {NAMED(FILL_TICKETS)}, {NAMED(MOUNT_PATHS)},  {NAMED(GUARD_TOP)},
+    {NAMED(READLINK)},
 };
 
 static PyObject *mount_path(PyObject *self, PyObject *given)

@@ -72,6 +72,18 @@ def test_a_close_in_a_handler_keeps_a_new_file_and_commit_replaces(home: str, cv
     assert "closed is not saved" in caplog.text
 
 
+def test_a_write_through_symlinks_is_whole(cluster: Any, home: str, cvfs: Any) -> None:
+    cvfs.pipe(f"{home}/d/f", b"good")
+    cluster.cv("fs", "ln", "-s", "d/f", f":{home}/near")
+    cluster.cv("fs", "ln", "-s", f"{home}/near", f":{home}/far")
+    with pytest.raises(KeyError), cvfs.open(f"{home}/far", "wb") as file:
+        file.write(b"half")
+        raise KeyError
+    assert cvfs.cat(f"{home}/d/f") == b"good"
+    cvfs.write_text(f"{home}/far", "new")
+    assert cvfs.cat(f"{home}/d/f") == b"new" and [one["type"] for one in cvfs.ls(home)] == ["directory", "link", "link"]
+
+
 UNCLOSED = """if True:
     import fsspec, gzip, io, sys
     fs, top = fsspec.filesystem("cv"), sys.argv[1]

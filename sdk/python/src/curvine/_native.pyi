@@ -40,6 +40,7 @@ TICKET_ONLY: int
 FILL_TICKETS: int
 MOUNT_PATHS: int
 GUARD_TOP: int
+READLINK: int
 
 def memory_file() -> int: ...
 def mount_path(path: str, /) -> str | None: ...

@@ -16,6 +16,7 @@ Info = dict[str, Any]
 PROTOCOLS = ("curvine", "cv")
 CHUNK = 16 << 20  # the most that one request moves: each has its own deadline
 TICKET_MAX = 256 << 20  # but a ticket serves only one request
+SYMLINKS_MAX = 40
 SMALL = 64 << 10  # a whole file up to this size takes one request
 
 
@@ -116,6 +117,16 @@ def kind(handle: Handle, path: str, follow: bool = True) -> Operation[str | None
         return _kind((yield from attr(handle, path, follow)))
     except (FileNotFoundError, NotADirectoryError):
         return None
+
+
+def past_links(handle: Handle, path: str) -> Operation[str]:
+    """The name that a write to this path would change."""
+    for _ in range(SYMLINKS_MAX):
+        if (yield from kind(handle, path, follow=False)) != "link":
+            return path
+        target = os.fsdecode((yield from ask(Request(handle, native.READLINK, path))).data())
+        path = ":" + os.path.join(os.path.dirname(in_namespace(path)), target)
+    raise error(errno.ELOOP, path)
 
 
 def _kind(a: Attr) -> str:

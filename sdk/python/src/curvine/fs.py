@@ -289,8 +289,9 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
             if name in ACCESS_OPTIONS:
                 raise TypeError(f"{name}: give that to the file system, not to open()")
             warn(f"open() ignores {name}: give that to the file system", stacklevel=3)
-        whole = "x" in mode or ("w" in mode and (not autocommit or wait(operations.kind(*self._at(path), follow=False)) != "link"))
-        raw = RawFile(path, mode, client=self.client, publish=whole, parents=True, one_state=not whole)
+        whole = "x" in mode or "w" in mode
+        name = wait(operations.past_links(*self._at(path))) if "w" in mode else path
+        raw = RawFile(name, mode, client=self.client, publish=whole, parents=True, one_state=not whole)
         return CurvineFile(self, self._strip_protocol(path), raw, block_size, autocommit or "r" in mode, **kwargs)
 
     def open(self, path: str, mode: str = "rb", block_size: int | None = None, cache_options: Any = None, compression: str | None = None,
