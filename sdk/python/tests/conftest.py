@@ -100,7 +100,7 @@ def shared_bucket(s3_server):
 
 def serve_gateway(cluster, key, role):
     """Yields the environment of its clients."""
-    cluster.cv("auth", "add", key.parent.name, "--role", role, "--file", key, *["--as", f"{os.getuid()}:{os.getgid()}"] * (role != "read-only"))
+    cluster.cv("auth", "add", key.parent.name, "--role", role, "--file", key)
     access, secret = key.read_text().split()[-1].split(":")
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]

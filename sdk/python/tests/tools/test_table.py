@@ -69,7 +69,7 @@ CELLS = {name: dict(zip(WAYS, cells)) for name, *cells in
 @pytest.mark.parametrize("way", WAYS)
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_a_cell(name: str, way: str, bucket: Any, mounted: Any, writing_gateway: dict[str, str], tmp_path: Path) -> None:
-    curvine.attach(bucket.url, f"/{bucket.name}", rw=True, params=bucket.params)
+    curvine.attach(bucket.url, f"/{bucket.name}", rw=True, params=bucket.params | {"umask": "000"})
     root = mounted(f"/{bucket.name}") if way == "mount" else f"cv://{bucket.name}" if way == "cv" else bucket.url
     options = {"storage_options": {"anon": False}} if way == "gateway" else {}  # makes them use s3fs
     code = f"ROOT, OPTIONS = {str(root)!r}, {options}\n{PROGRAMS[name]}\nassert sorted(n) == list(range(5000))"
@@ -84,5 +84,5 @@ def test_pandas_reads_a_table_with_directory_objects_from_the_bucket_only_withou
     pandas.DataFrame({"n": [1, 2], "part": [0, 1]}).to_parquet(mounted(f"/{bucket.name}") / "t", partition_cols=["part"])
     arrow = pyarrow.fs.S3FileSystem(endpoint_override=bucket.params["endpoint"], region="r", access_key="access", secret_key="secret")
     assert len(pandas.read_parquet(f"{bucket.name}/t", filesystem=arrow)) == 2
-    with pytest.raises(pyarrow.ArrowException):
+    with pytest.raises(FileNotFoundError, match="part=0/"):
         pandas.read_parquet(f"{bucket.url}/t", storage_options=bucket.options)
