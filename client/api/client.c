@@ -352,26 +352,6 @@ void client_listen(struct curvine *cv, struct client_listener *l)
         nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
 }
 
-struct cluster_call {
-    const struct curvine *cv;
-    struct uuid id;
-};
-
-static int cluster_here(void *arg)
-{
-    struct cluster_call *c = arg;
-    if (c->cv->leader)
-        c->id = rpc_leader_incarnation(c->cv->leader).cluster;
-    return 0;
-}
-
-struct uuid client_cluster(const struct curvine *cv)
-{
-    struct cluster_call c = {cv};
-    (void)(loop_is_here(cv->loop) ? cluster_here(&c) : loop_call(cv->loop, cluster_here, &c));
-    return c.id;
-}
-
 static bool is_reopening(struct curvine *cv, uint64_t inode)
 {
     const struct client_inode *in = client_inode_find(cv, inode);

@@ -291,3 +291,23 @@ int client_cancel_here(void *request)
         client_call_finish(call, -CV_CANCELLED);
     return 0;
 }
+
+struct cluster_call {
+    const struct curvine *cv;
+    struct uuid id;
+};
+
+static int cluster_here(void *arg)
+{
+    struct cluster_call *c = arg;
+    if (c->cv->leader)
+        c->id = rpc_leader_incarnation(c->cv->leader).cluster;
+    return 0;
+}
+
+struct uuid client_cluster(const struct curvine *cv)
+{
+    struct cluster_call c = {cv};
+    (void)(loop_is_here(cv->loop) ? cluster_here(&c) : loop_call(cv->loop, cluster_here, &c));
+    return c.id;
+}
