@@ -17,6 +17,7 @@ teardown() {
     [ -z "${LOOP:-}" ] || umount -l "$CLUSTER/worker/files"
     cluster_teardown
     [ -z "${LOOP:-}" ] || losetup -d "$LOOP"
+    [ ! -e wrong ] # `passes` is also called where it may fail
 }
 
 bucket() {
@@ -85,10 +86,10 @@ counter() { metric_at "$port" "curvine_fuse_$1"; }
 # Is the file read right, and without the daemon?
 passes() { # NAME
     local passed read
-    until_ok 10 eval '[ "$(counter handles)" = 0 ]'
+    until_ok 10 eval '[ "$(counter handles)" = 0 ]' || return 1
     passed=$(counter opens_passed_total)
     read=$(counter read_bytes_total)
-    cmp "$CLUSTER/a/b/$1" "bucket/$1" || echo WRONG >&3
+    cmp "$CLUSTER/a/b/$1" "bucket/$1" || echo WRONG >>wrong
     [ "$(counter opens_passed_total) $(counter read_bytes_total)" = "$((passed + 1)) $read" ]
 }
 

@@ -15,6 +15,7 @@ teardown() {
     local name
     for name in loader fuse1 fuse2; do [ -z "${started[$name]:-}" ] || stop "$name" || true; done
     hosts_teardown
+    [ ! -e wrong ] # `is_local` is also called where it may fail
 }
 
 # Host 1 writes :/rl/weights, so its worker has the only replica.
@@ -43,7 +44,7 @@ used() { metric "$1" used_bytes; }
 is_local() {
     local before
     before=$(sent)
-    "$@" || echo WRONG >&3
+    "$@" || echo WRONG >>wrong
     [ "$(sent)" = "$before" ]
 }
 
