@@ -479,8 +479,10 @@ static void earn_rest(struct curvine_file *f)
     const struct client_layout *l = &f->inode->layout;
     if (!(l->flags & LAYOUT_PREFETCH) && (!(l->flags & LAYOUT_FINISHED) || l->base_bytes))
         return;
-    if (rest_earned(f) && is_loaded(f->inode))
+    if (!a->gather && rest_earned(f) && is_loaded(f->inode)) {
         a->gather = fetch_rest;
+        a->rest_bytes = 0; /* earlier prefetches have reached only the owners */
+    }
     /* Start the prefetch before the range that was read: in the file of an ML model, the other tensors of the same
      * layer lie on both sides of it. */
     if (!a->rest_bytes)

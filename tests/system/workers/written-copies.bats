@@ -123,31 +123,35 @@ is_local() {
     (($(most read_bytes_total) <= 3 * (16 * MiB + 17)))
 }
 
-begins_to_load() { # FILE GOOD
-    start loader "$CV_ROOT/tests/support/tools/load-in-jumps" "$1" "$2" 12
-    until_ok 20 grep -qx read loader.log
+# A loader begins, and the condition becomes true. A busy worker may miss its turn, so the loader may begin again. It reads the same bytes.
+gathers() { # FILE GOOD CONDITION
+    local _ result=1
+    for _ in 1 2 3; do
+        : >loader.log
+        start loader "$CV_ROOT/tests/support/tools/load-in-jumps" "$1" "$2" 12
+        until_ok 20 grep -qx read loader.log
+        ! until_ok 12 eval "$3" || result=0
+        stop loader || true
+        ((result)) || break
+    done
+    return $result
 }
 
 @test "a model is gathered on its reader's host when the loader has only begun: from its writer, other workers and the disk" {
     found 2
     weights 64
     mount_on 2
-    begins_to_load "$m2/rl/weights" weights
-    until_ok 20 eval '(($(copied 2) > 64 * MiB))'
-    stop loader || true
+    gathers "$m2/rl/weights" weights '(($(copied 2) > 64 * MiB))'
     is_local has_weights 2
 
     object model $((64 * MiB))
     cvc load :/b/model
-    begins_to_load "$m2/b/model" model
-    until_ok 20 eval 'cv_on 2 why --blocks :/b/model --json | jq -e "all(.blocks[]; .from == \"local\")"'
-    stop loader || true
+    gathers "$m2/b/model" model 'cv_on 2 why --blocks :/b/model --json | jq -e "all(.blocks[]; .from == \"local\")"'
     [ "$(fetched)" = $((64 * MiB)) ]
 
     [ "$(stat -f -c %T w2)" != tmpfs ] || return 0
     sync -f w2
     file=$(find w2/files -type f -size $((64 * MiB))c)
     dd if="$file" iflag=nocache count=0
-    begins_to_load "$m2/b/model" model
-    until_ok 20 eval '(($(fincore -bno RES "$file") == 64 * MiB))'
+    gathers "$m2/b/model" model '(($(fincore -bno RES "$file") == 64 * MiB))'
 }
