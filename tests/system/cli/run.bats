@@ -49,12 +49,23 @@ start_waiting() { # ARG...: on all hosts
     done
     for rank in 0 1 2 3; do until_ok 60 test -e "runs.$rank"; done
     [ "$(on_host 2 pgrep -c cv-worker) $(on_host 2 pgrep -c cv-master) $(on_host 2 findmnt -nt fuse.curvine | wc -l)" = "1 0 2" ]
+    for n in 1 2; do on_host "$n" pkill -USR1 '^cv-'; done # as sbatch --signal
     for n in 1 2; do on_host "$n" pkill -TERM '^cv|^sh$'; done
     for rank in 0 1 2 3; do
         ends "$rank" 3
         [ "$(<"s3.data/runs/7/$rank")" = last ]
     done
     is_clean 1 2
+}
+
+@test "hosts with IPv6 addresses find each other" {
+    hosts_up 2
+    head -c 9000000 /dev/urandom >s3.data/data/set
+    for n in 1 2; do on_host "$n" ip address add "fd77::$n/64" dev net nodad; done
+    for n in 1 2; do job "$n" --hosts fd77::1,fd77::2 "${MOUNTS[@]}" -- cmp local/data/set s3.data/data/set; done
+    ends 1 0
+    ends 2 0
+    [ "$(sent_bytes)" = 9000000 ]
 }
 
 @test "under torchrun, a failed command ends the others" {
