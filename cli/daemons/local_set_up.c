@@ -260,7 +260,7 @@ int local_configure_job(const char *dir, struct local_size size)
     fprintf(f, "  port: %u\n  http_port: 0\n  dir: ", job->is_alone ? 0 : job->port);
     put_quoted(f, "%s/master", dir);
     fprintf(f, "\nworker:\n%s  port: 0\n  http_port: 0\n  advertise: ", listen); /* raw: likewise */
-    put_quoted(f, "%s", job->self);
+    put_quoted(f, strchr(job->self, ':') ? "[%s]" : "%s", job->self);
     fprintf(f, "\n  host: "); /* rented hosts may all have one name */
     put_quoted(f, "%s", job->self);
     fprintf(f, "\n  dirs: [");

@@ -74,7 +74,7 @@ job() {
 
 ends() {
     local status=0
-    until_ok 150 eval "! alive job$1"
+    until_ok 150 eval "! alive job$1" || return 1
     wait "${started[job$1]}" || status=$?
     unset "started[job$1]"
     output=$(<"job$1.log")
@@ -93,9 +93,9 @@ has_no_cache_process() { # N
 is_clean() { # N...: no process, mount or file of ours is left
     local n
     for n; do
-        until_ok 10 has_no_cache_process "$n"
-        [ -z "$(on_host "$n" findmnt -t fuse.curvine)" ]
-        [ -z "$(find "host$n" -mindepth 1 -maxdepth 1 ! -name 'torch*' | tee /dev/stderr)" ]
+        until_ok 10 has_no_cache_process "$n" || return 1
+        [ -z "$(on_host "$n" findmnt -t fuse.curvine)" ] || return 1
+        [ -z "$(find "host$n" -mindepth 1 -maxdepth 1 ! -name 'torch*' | tee /dev/stderr)" ] || return 1
     done
 }
 
