@@ -12,10 +12,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/xattr.h>
 
 #include "base/error.h"
 #include "base/mount_table.h"
+#include "base/this_cluster.h"
 #include "client/api/client_steps.h"
 #include "client/rpc/client_query.h"
 
@@ -85,9 +85,10 @@ static struct uuid cluster_of(const char *local, const struct mounted_path *m)
     fork_unlock();
     if (known.load == now.load && known.minor == now.minor)
         return known.cluster;
-    char id[UUID_STRING] = "", *point cleanup(freep) = strndup(local, m->point_length);
-    if (point && getxattr(point, MOUNT_CLUSTER_XATTR, id, sizeof(id) - 1) > 0)
-        (void)uuid_parse(id, &now.cluster);
+    char *point cleanup(freep) = strndup(local, m->point_length);
+    int fd cleanup(closep) = point ? open(point, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    if (fd >= 0)
+        (void)ioctl(fd, CLUSTER_IOCTL, &now.cluster);
     fork_lock();
     *kept = now;
     fork_unlock();

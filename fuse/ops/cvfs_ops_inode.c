@@ -5,9 +5,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/mount_table.h"
 #include "base/text.h"
-#include "client/rpc/client_query.h"
 #include "fuse/ops/cvfs_ops.h"
 
 static void begin(struct cvfs_request *r, enum curvine_op op)
@@ -222,13 +220,6 @@ void cvfs_op_getxattr(struct cvfs_request *r)
 {
     if (is_unsupported_xattr(r)) {
         cvfs_reply_error(r, -EOPNOTSUPP);
-        return;
-    }
-    if (strcmp(r->a.p, MOUNT_CLUSTER_XATTR) == 0) {
-        char id[UUID_STRING];
-        r->q.result = 0;
-        r->q.data = (struct curvine_text){uuid_format(client_cluster(r->fs->client), id), UUID_STRING - 1};
-        got_value(r);
         return;
     }
     begin(r, CURVINE_GETXATTR);

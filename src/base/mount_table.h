@@ -7,8 +7,7 @@
 
 #include "base/text.h"
 
-#define MOUNT_TYPE          "fuse.curvine"
-#define MOUNT_CLUSTER_XATTR "curvine.cluster" /* a mount gives the id of its cluster as this attribute */
+#define MOUNT_TYPE "fuse.curvine"
 
 struct host_mount {
     char point[4096];
