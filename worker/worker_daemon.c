@@ -571,7 +571,7 @@ const struct worker_core *worker_core_of(const struct worker *w)
 
 void worker_reload(struct worker *w)
 {
-    const uint64_t bytes = w->core.options->buffer_bytes;
+    const uint64_t bytes = w->core.options->buffer_bytes ?: host_defaults()->worker_buffer_bytes;
     const uint64_t pinned = w->core.rdma ? bytes / 2 : 0;
     w->rdma.budget.limit = pinned;
     rpc_buffer_set_limit(bytes - pinned);

@@ -13,7 +13,8 @@
 #include "base/cleanup.h"
 #include "base/file.h"
 
-#define MIB (UINT64_C(1) << 20)
+#define MIB   (UINT64_C(1) << 20)
+#define DAY_S UINT64_C(86400)
 
 /* ---- defaults ---- */
 
@@ -40,10 +41,24 @@ struct host_defaults host_defaults_of(struct host h)
         .worker_net_loops = (uint32_t)within(h.cores / 2, 1, HOST_THREADS_MAX),
         .worker_store_loops = (uint32_t)within(max(h.cores / 2, min(h.cores, 2u)), 1, 32),
         .worker_file_threads = (uint32_t)within(h.cores * UINT64_C(2), 8, 256),
+        .worker_buffer_bytes = within(min(h.cores * 32 * MIB, h.memory_bytes / 64), 256 * MIB, 16384 * MIB),
+        .worker_host_copies = max(h.memory_bytes / 32768, UINT64_C(131072)), /* each takes about 200 bytes */
         .worker_state_bytes = h.memory_bytes / 32,
         .worker_rights_bytes = within(h.memory_bytes / 2048, 8 * MIB, 256 * MIB),
         .worker_fetches = (uint32_t)within(min(h.cores * UINT64_C(8), h.memory_bytes / (64 * MIB)), 128, 1024),
     };
+}
+
+/* A weekly pass has a day to spare. */
+uint64_t host_scrub_rate(uint64_t capacity)
+{
+    return max(capacity / (6 * DAY_S), 8 * MIB);
+}
+
+/* The cores stand for the host's network, which programs need too. */
+uint64_t host_repair_rate(struct host h, uint64_t capacity)
+{
+    return max(min(capacity / (DAY_S / 2), h.cores * 32 * MIB), 200 * MIB);
 }
 
 /* ---- cgroups ---- */

@@ -30,6 +30,8 @@ struct host_defaults {
     uint32_t worker_net_loops;
     uint32_t worker_store_loops, worker_file_threads; /* upper limits: loops and threads start on demand */
     uint32_t worker_fetches;
+    uint64_t worker_buffer_bytes;
+    uint64_t worker_host_copies;  /* blocks of other workers that a host keeps, and as many that it remembers */
     uint64_t worker_state_bytes;  /* memory for the state of the blocks in all data directories of a worker */
     uint64_t worker_rights_bytes; /* the most memory for the cached access rights of one connection to a worker */
 };
@@ -39,6 +41,10 @@ struct host_defaults {
 void host_apply_cgroups(const char *root, struct host *h);
 
 struct host_defaults host_defaults_of(struct host h);
+
+/* These return the default rates, in bytes a second, of a worker whose disks have this capacity. */
+uint64_t host_scrub_rate(uint64_t capacity);
+uint64_t host_repair_rate(struct host h, uint64_t capacity);
 
 /* Returns the defaults of this process, from its affinity and cgroups at the first call. Any thread may call this. */
 const struct host_defaults *host_defaults(void);

@@ -6,6 +6,7 @@
 #define OPTION_FIELD_u64       uint64_t
 #define OPTION_FIELD_size      uint64_t
 #define OPTION_FIELD_space     uint64_t
+#define OPTION_FIELD_rate      uint64_t
 #define OPTION_FIELD_duration  uint64_t
 #define OPTION_FIELD_text      char *
 #define OPTION_FIELD_list      struct option_list
@@ -30,6 +31,7 @@
 #undef OPTION_FIELD_u64
 #undef OPTION_FIELD_size
 #undef OPTION_FIELD_space
+#undef OPTION_FIELD_rate
 #undef OPTION_FIELD_duration
 #undef OPTION_FIELD_text
 #undef OPTION_FIELD_list

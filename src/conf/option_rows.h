@@ -7,6 +7,7 @@
 #define OPTION_TYPE_u64       OPTION_U64, .form = OPTION_ANY
 #define OPTION_TYPE_size      OPTION_SIZE, .form = OPTION_ANY
 #define OPTION_TYPE_space     OPTION_SIZE, .form = OPTION_SPACE
+#define OPTION_TYPE_rate      OPTION_SIZE, .form = OPTION_RATE
 #define OPTION_TYPE_duration  OPTION_DURATION, .form = OPTION_ANY
 #define OPTION_TYPE_text      OPTION_TEXT, .form = OPTION_ANY
 #define OPTION_TYPE_list      OPTION_LIST, .form = OPTION_ANY
@@ -51,6 +52,7 @@
 #undef OPTION_TYPE_u64
 #undef OPTION_TYPE_size
 #undef OPTION_TYPE_space
+#undef OPTION_TYPE_rate
 #undef OPTION_TYPE_duration
 #undef OPTION_TYPE_text
 #undef OPTION_TYPE_list

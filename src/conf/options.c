@@ -163,12 +163,24 @@ static int parse_space(const char *s, uint64_t *ret)
     return percent <= 50 ? 0 : -EINVAL;
 }
 
+static int parse_rate(const char *s, uint64_t *ret)
+{
+    *ret = OPTION_AUTO;
+    return strcmp(s, "auto") != 0 && (parse_size(s, ret) < 0 || *ret == OPTION_AUTO) ? -EINVAL : 0;
+}
+
+static bool is_auto(const struct option_def *o, uint64_t value)
+{
+    return o->form == OPTION_RATE && value == OPTION_AUTO;
+}
+
 /* Parses a value of a numeric option, without checking its range. */
 static int parse_number(const struct option_def *o, const char *s, uint64_t *ret)
 {
     switch (o->type) {
     case OPTION_BOOL: return parse_bool(s, ret);
-    case OPTION_SIZE: return o->form == OPTION_SPACE ? parse_space(s, ret) : parse_size(s, ret);
+    case OPTION_SIZE:
+        return (o->form == OPTION_SPACE ? parse_space : o->form == OPTION_RATE ? parse_rate : parse_size)(s, ret);
     case OPTION_DURATION: return parse_duration_ms(s, ret);
     case OPTION_ENUM: return parse_choice(o, s, ret);
     default: return parse_u64(s, ret);
@@ -197,7 +209,7 @@ static bool in_bounds(const struct option_def *o, uint64_t value)
 {
     uint64_t low, high;
     bounds(o, &low, &high);
-    return (value >= low && value <= high) || (o->form == OPTION_SPACE && value & OPTION_PERCENT);
+    return (value >= low && value <= high) || (o->form == OPTION_SPACE && value & OPTION_PERCENT) || is_auto(o, value);
 }
 
 /* Returns whether s is one line that YAML can hold in quotes: UTF-8 without control characters (including those from
@@ -384,6 +396,8 @@ static int format_number(const struct option_def *o, uint64_t value, struct buf 
     char name[OPTION_WRITTEN_MAX];
     const char *at = o->choices;
 
+    if (is_auto(o, value))
+        return buf_printf(out, "auto");
     if (o->form == OPTION_SPACE && value & OPTION_PERCENT)
         return buf_printf(out, "%" PRIu64 "%%", (uint64_t)(value & ~OPTION_PERCENT));
     switch (o->type) {
@@ -451,6 +465,7 @@ int option_allowed(const struct option_def *o, struct buf *out)
         [OPTION_ADDRESS] = "an address such as node1:8995 or [fd00::5]:8995",
         [OPTION_PATH] = "a path such as /srv/curvine",
         [OPTION_SPACE] = "a percentage up to 50%, or a size such as 10GiB",
+        [OPTION_RATE] = "auto, or a size such as 100MiB",
     };
     const char *example = o->form ? forms[o->form] : types[o->type].example;
     int r = o->form && o->type == OPTION_LIST ? buf_printf(out, "a list, each %s", example)
@@ -486,6 +501,8 @@ int option_allowed(const struct option_def *o, struct buf *out)
 
 int option_format_json(const struct option_def *o, const void *options, struct buf *out)
 {
+    if (o->form == OPTION_RATE && load(o, options) == OPTION_AUTO)
+        return buf_printf(out, "\"auto\"");
     if (o->form == OPTION_SPACE && load(o, options) & OPTION_PERCENT)
         return buf_printf(out, "\"%" PRIu64 "%%\"", (uint64_t)(load(o, options) & ~OPTION_PERCENT));
     if (o->type == OPTION_BOOL)

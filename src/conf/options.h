@@ -8,8 +8,8 @@
  *     OPT_ENUM(ack_mode, enum ack_mode, ACK_QUORUM, (ACK_QUORUM, ACK_LOCAL), "when ...")       written quorum, local
  *
  *     name      key in the file and field of the struct; unit last (_ms, _bytes, _max)
- *     type      bool | u32 | u64 | size (bytes) | space (a size or a percentage) | duration (ms) | text |
- *               list (of text); and text of a certain form: host (to listen on, without a port) |
+ *     type      bool | u32 | u64 | size (bytes) | space (a size or a percentage) | rate (a size, or auto) |
+ *               duration (ms) | text | list (of text); and text of a certain form: host (to listen on, without a port) |
  *               address (host:port or unix:/path; the port may be left out) | addresses (a list of them) | path
  *     default, low, high   as people write them: 3s, 64MiB, 100, true, "text", "a, b". For text low and high bound the
  *               length, for lists the number of elements.
@@ -54,6 +54,9 @@ static inline uint64_t option_space_bytes(uint64_t space, uint64_t total_bytes)
     return space & OPTION_PERCENT ? total_bytes / 100 * (space & ~OPTION_PERCENT) : space;
 }
 
+/* In an option of the type `rate`, this value stands for the word auto: the program derives the rate. */
+#define OPTION_AUTO UINT64_MAX
+
 /* The form that a text, or each item of a list, must have. */
 enum option_form {
     OPTION_ANY,
@@ -61,6 +64,7 @@ enum option_form {
     OPTION_ADDRESS, /* an address in the syntax of base/address.h */
     OPTION_PATH,
     OPTION_SPACE, /* a size that may also be a percentage */
+    OPTION_RATE,  /* a size that may also be the word auto */
 };
 
 struct option_list {

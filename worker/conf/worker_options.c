@@ -9,7 +9,8 @@
 #include "conf/common_options.h"
 #include "worker/conf/worker_dir.h"
 
-#define FILL_RATE_MIN (1u << 20) /* one chunk a second: at a lower rate readers miss their deadlines */
+#define FILL_RATE_MIN    (1u << 20) /* one chunk a second: at a lower rate readers miss their deadlines */
+#define BUFFER_BYTES_MIN (16u << 20)
 
 #define OPTIONS_DEF    "worker/conf/worker_options.def"
 #define OPTIONS_STRUCT struct worker_options
@@ -48,6 +49,10 @@ static int check(const void *options, char *why, size_t why_size)
     }
     if (o->upload_rate && o->upload_rate < FILL_RATE_MIN) {
         snprintf(why, why_size, "upload_rate: the lowest limit is 1MiB; 0 means no limit");
+        return -CV_CONFIG_BAD;
+    }
+    if (o->buffer_bytes && o->buffer_bytes < BUFFER_BYTES_MIN) {
+        snprintf(why, why_size, "buffer_bytes: a worker needs at least 16MiB; 0 means a size that suits the host");
         return -CV_CONFIG_BAD;
     }
     if (o->cache_bytes && o->cache_bytes < WORKER_CAPACITY_MIN) {

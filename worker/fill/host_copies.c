@@ -6,6 +6,7 @@
 
 #include "base/bound.h"
 #include "base/error.h"
+#include "base/host.h"
 #include "worker/fill/recent_blocks.h"
 
 #define IN_USE_MAX 64 /* host_copies_admit() gives up after finding this many copies in use */
@@ -42,6 +43,11 @@ static struct block_key key_of(const struct rec_block *b)
     return (struct block_key){.inode = b->inode, .index = b->index, .version = b->version};
 }
 
+static uint64_t copies_max(void)
+{
+    return min(host_defaults()->worker_host_copies, bound(worker_host_copies));
+}
+
 struct limits {
     uint64_t share; /* worker.host_copy_percent of the cache, in bytes */
     uint64_t most;  /* the limit for all copies: `share`, or the space that no other data needs if that is more */
@@ -66,7 +72,7 @@ static struct limits limits_of(struct host_copies *c)
 static bool is_read_again(struct host_copies *c, const struct msg_block_keep *m, uint64_t share)
 {
     const struct block_key key = key_of(&m->block);
-    struct remote_read *v = recent_blocks_get(&c->visits, &key, sizeof(*v), bound(worker_host_copies));
+    struct remote_read *v = recent_blocks_get(&c->visits, &key, sizeof(*v), copies_max());
     if (!v)
         return false;
     bool again = v->known && (m->again == AGAIN_READ || (!m->again && v->offset == m->offset)) &&
@@ -156,7 +162,7 @@ static int charge(struct host_copies *c, const struct rec_block *b, uint64_t chu
     const struct block_key key = key_of(b);
     struct copy *copy = recent_blocks_find(&c->copies, &key);
     uint64_t more = bytes_of(b, chunks & ~(copy ? copy->chunks : 0));
-    if (c->bytes + more > share || (!copy && c->copies.table.count >= bound(worker_host_copies))) {
+    if (c->bytes + more > share || (!copy && c->copies.table.count >= copies_max())) {
         const struct copy *oldest = recent_blocks_oldest(&c->copies);
         if (!oldest || oldest == copy)
             return -CV_NO_SPACE;

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/error_text.h"
+#include "base/host.h"
 #include "base/log.h"
 #include "base/thread_pool.h"
 #include "client/rpc/client_query.h"
@@ -188,7 +189,9 @@ static int end(struct batch *b)
 
 static uint64_t rate(void *arg)
 {
-    return ((const struct worker_repair *)arg)->core->options->repair_rate;
+    const struct worker_repair *r = arg;
+    const uint64_t set = r->core->options->repair_rate;
+    return set == OPTION_AUTO ? host_repair_rate(host_defaults()->host, worker_volumes_size(r->core->volumes)) : set;
 }
 
 /* Run one batch of repairs. The thread rests for the rate limit only after the batch, since writers may be waiting. */

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/host.h"
 #include "base/log.h"
 
 #define FORMAT  1
@@ -21,7 +22,8 @@ struct worker_scrub {
 
     /* Only this module's thread uses the following fields. */
     struct block_cursor cursor;
-    uint64_t since_ns; /* wall clock: the end of the last pass, or the making of the directory */
+    uint64_t
+        since_ns; /* wall clock: when the last pass began; after a start, when it ended or the directory was made */
     uint64_t saved_ns;
 
     pthread_mutex_t lock; /* guards all below; only the thread changes state */
@@ -82,7 +84,9 @@ static void save(struct worker_scrub *s)
 
 static uint64_t rate(void *arg)
 {
-    return ((const struct worker_scrub *)arg)->core->options->scrub_rate;
+    const struct worker_scrub *s = arg;
+    const uint64_t set = s->core->options->scrub_rate;
+    return set == OPTION_AUTO ? host_scrub_rate(worker_volumes_size(s->core->volumes)) : set;
 }
 
 struct chunk {
@@ -144,6 +148,7 @@ static bool follow_order(struct worker_scrub *s)
                                             .requested_ns = max(s->order.requested_ns, s->state.requested_ns),
                                             .finished_ns = s->state.finished_ns};
         s->cursor = (struct block_cursor){0};
+        s->since_ns = clock_wall_ns();
     }
     pthread_mutex_unlock(&s->lock);
     if (begins)
@@ -156,7 +161,7 @@ static void finish(struct worker_scrub *s)
     char size[24];
     pthread_mutex_lock(&s->lock);
     s->state.running = false;
-    s->state.finished_ns = s->since_ns = clock_wall_ns();
+    s->state.finished_ns = clock_wall_ns();
     pthread_mutex_unlock(&s->lock);
     save(s);
     log_info("the scrub has checked %s; damaged chunks: %" PRIu64, format_size(s->state.checked, size, sizeof(size)),

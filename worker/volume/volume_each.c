@@ -340,6 +340,14 @@ bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret)
     return known;
 }
 
+uint64_t worker_volumes_size(struct worker_volumes *v)
+{
+    uint64_t bytes = 0;
+    volume_for_each (vol, v)
+        bytes += volume_in_service(vol) ? vol->size : 0;
+    return bytes;
+}
+
 uint32_t worker_volumes_fullest(struct worker_volumes *v)
 {
     const struct volume *most = NULL;

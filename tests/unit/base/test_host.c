@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/unit.h"
 
+#include <inttypes.h>
 #include <sched.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/cleanup.h"
@@ -45,6 +47,31 @@ TEST(the_defaults_of_workers_follow_cores_and_memory)
         ck_assert_uint_eq(d.worker_file_threads, rows[i].threads);
         ck_assert_uint_eq(d.worker_fetches, rows[i].fetches);
     }
+}
+
+/* The promises are those of docs/operating/disks.md and sizing.md. */
+TEST(no_default_caps_a_large_worker)
+{
+    const struct host h = {384, 2048 * GIB};
+    const uint64_t capacity = 8 * UINT64_C(7680000000000), hour_s = 3600;
+    const struct host_defaults d = host_defaults_of(h);
+    const uint64_t scrub = host_scrub_rate(capacity), repair = host_repair_rate(h, capacity);
+    printf("384 cores, 2 TiB, 8 x 7.68 TB: buffers %" PRIu64 " MiB, host copies %" PRIu64 ", scrub %" PRIu64
+           " MiB/s, repair %" PRIu64 " MiB/s\n",
+           d.worker_buffer_bytes / MIB, d.worker_host_copies, scrub / MIB, repair / MIB);
+    ck_assert_uint_le(capacity / scrub, hour_s * 24 * 6);
+    ck_assert_uint_le(capacity / repair, hour_s * 12);
+    ck_assert_uint_eq(d.worker_buffer_bytes, 32 * MIB * h.cores);
+    ck_assert_uint_eq(d.worker_host_copies, h.memory_bytes / 32768);
+}
+
+TEST(a_small_worker_has_the_least_defaults)
+{
+    const struct host h = {2, 4 * GIB};
+    ck_assert_uint_eq(host_scrub_rate(100 * GIB), 8 * MIB);
+    ck_assert_uint_eq(host_repair_rate(h, 100000 * GIB), 200 * MIB);
+    ck_assert_uint_eq(host_defaults_of(h).worker_buffer_bytes, 256 * MIB);
+    ck_assert_uint_eq(host_defaults_of(h).worker_host_copies, 131072);
 }
 
 static void expect_usable(uint32_t cores, uint64_t gib)
