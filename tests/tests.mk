@@ -130,6 +130,7 @@ bats-long: export FILE_SECONDS ?= 1800
 # Like the servers, they are compiled once, and outside the time limit of a file.
 .PHONY: released-programs
 bats-long: released-programs
+bats bats-long: $(O)/test/test_block_traces # for workers/sizes.bats
 released-programs:
 	@tests/compat/build-release > /dev/null
 	@tests/compat/build-release 1f151523 > /dev/null

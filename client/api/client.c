@@ -445,6 +445,8 @@ static int close_here(void *arg)
     struct curvine *cv = arg;
     bool polite =
         cv->state == CLIENT_OPEN && !rpc_call_busy(&cv->session_call) && !cv->has_log && !client_has_provisional(cv);
+    if (polite) /* or workers would need seconds to learn that they may evict the files that we have read last */
+        client_content_report_closed(cv);
     cv->state = CLIENT_CLOSING;
     if (!polite) {
         close_connections(cv);

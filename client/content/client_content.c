@@ -350,6 +350,11 @@ void client_workers_let_go(struct curvine *cv)
     }
 }
 
+void client_content_report_closed(struct curvine *cv)
+{
+    client_backings_sweep(cv);
+}
+
 void client_allow_help(struct curvine *cv)
 {
     cv->content->tasks.loops_help = true;

@@ -34,6 +34,8 @@ void client_workers_let_go(struct curvine *cv);
 void client_content_notice(struct curvine *cv, const struct rec_notice *n);
 int client_content_init(struct curvine *cv);
 void client_content_fini(struct curvine *cv);
+/* Tells the workers of this host which of their files we have closed, without waiting for their responses. */
+void client_content_report_closed(struct curvine *cv);
 
 /* ---- client_light_io.c: any thread. Call these for an io that has not begun, on a file just seen to be light ---- */
 

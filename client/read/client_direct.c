@@ -12,13 +12,16 @@
 
 #define FILE_BYTES_MIN (1u << 20)
 
+#define FILLS_MAX 8 /* a busy cache may evict a part of the block before it is opened */
+
 struct direct_call {
     struct rpc_call rpc;
     struct client_opening opening;
     struct client_worker *worker;
     struct client_io *io;
     struct rec_block block;
-    bool is_copy, filled;
+    bool is_copy;
+    unsigned fills; /* fills that have ended */
 };
 
 static void open_block(struct direct_call *x);
@@ -82,10 +85,11 @@ static void on_filled(struct rpc_call *call, int result, const struct rpc_frame 
 {
     struct direct_call *x = container_of(call, struct direct_call, rpc);
     client_report_filled(x->io->cv, x->block.inode, x->block.attachment, f);
-    x->filled = result != -CV_STORE_WORKS;
-    if (!x->filled)
+    const bool has_ended = result != -CV_STORE_WORKS;
+    x->fills += has_ended;
+    if (!has_ended)
         client_io_extend(x->io, clock_ns());
-    if (result < 0 && x->filled)
+    if (result < 0 && has_ended)
         end(x, result);
     else
         open_block(x);
@@ -95,7 +99,7 @@ static void on_opened(struct rpc_call *call, int result, const struct rpc_frame 
 {
     struct direct_call *x = container_of(call, struct direct_call, rpc);
     const int r = take_response(x, result, f);
-    if (r != -ENODATA || x->filled)
+    if (r != -ENODATA || x->fills == FILLS_MAX)
         return end(x, r == -ENODATA ? -CV_NO_SPACE : r);
     struct rpc_client *conn = client_worker_conn(x->worker, true);
     if (!conn)

@@ -36,7 +36,7 @@ read_by_messages() { # DIR FILES BYTES of the tree
 free_and_load() { # PATH
     while [ ! -e enough ]; do
         c free -r "$1"
-        # Other readers may push files out of the small cache again, but none may fail.
+        # The files take three quarters of the cache, so they may not fit beside the other readers' data. None may fail.
         c load -r "$1" >load.out 2>&1 || { grep -E 'left the cache again|cache has room for' load.out && ! grep FAILED load.out; } || { cat load.out >&2 && return 1; }
     done >/dev/null
 }

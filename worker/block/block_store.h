@@ -217,7 +217,7 @@ int block_store_list(struct block_store *s, struct block_cursor *cursor, struct 
 /* Space that cannot be evicted. */
 struct block_unevictable {
     uint64_t dirty;  /* the disk space of written chunks, whose data exists nowhere else */
-    uint64_t pinned; /* the length of pinned blocks */
+    uint64_t pinned; /* the length of pinned blocks, without their written chunks */
     /* Called for each amount that is added to `dirty`; may be NULL. */
     int (*each_dirty)(struct block_unevictable *sum, uint32_t attachment, uint64_t bytes);
 };
@@ -261,6 +261,12 @@ int block_store_pin(struct block_store *s, uint64_t inode, bool pinned);
 /* Count one read of the block, because a local client has received its descriptor. again: the client had the block open
  * already, and continues to read. */
 void block_store_opened(struct block_store *s, uint64_t inode, uint32_t index, bool again);
+
+/* Note that a load wants this block, so that eviction treats it as if the load had just fetched it. */
+void block_store_expect(struct block_store *s, uint64_t inode, uint32_t index);
+
+/* Returns the evictable bytes that were read, fetched or written within a day. It visits all blocks in memory. */
+uint64_t block_store_bytes_in_use(struct block_store *s);
 
 /* List the hot blocks: clean blocks of which a quarter was read again twice since the last call. A block whose file is
  * exported is listed when the export has ended. Returns their number. */
@@ -473,7 +479,7 @@ enum block_fill_flags {
     BLOCK_FILL_PINNED = 1,
     BLOCK_FILL_GROWN =
         2, /* The fill follows block_store_grow(). Clients may still map the old end, so a failure punches nothing. */
-    BLOCK_FILL_AHEAD = 4, /* a prefetch: the reader comes later, so eviction skips the block once */
+    BLOCK_FILL_AHEAD = 4, /* a prefetch or a load: the reader comes later, so all older data is evicted first */
 };
 
 /* Begin to fill chunks [first, first + count) of a block. Space for all of them is reserved, evicting if need be. The

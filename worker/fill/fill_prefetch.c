@@ -5,7 +5,7 @@
  * whole files. For a reader in order it is up to 128 files or 256 MiB ahead. The rest of a directory follows after a
  * sixteenth of it, and at least three files, were read.
  *
- * Eviction takes cold data first (block_evict.h), so guesses have space if the data in use fits into four fifths of
+ * Eviction takes cold data before warm data in use (block_evict.h), so guesses have space if the data in use fits into four fifths of
  * what is empty or cold. The data in use is one directory, or all that were read out of order in the last minute, or
  * the file whose rest a client guesses. The guesses for a larger set would displace each other, so they continue only
  * while a quarter of the cache is empty.

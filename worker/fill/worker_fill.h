@@ -30,7 +30,7 @@ struct fill_wait {
     bool check_only;       /* an open that only needs the store's object checked (BLOCK_CHECK_ONLY) */
     bool patient;          /* the requester accepts -CV_STORE_WORKS during a long fetch, and retries (BLOCK_PATIENT) */
     bool takes_copy;       /* the request reads a whole clean block, and accepts its bytes in `copy` */
-    uint32_t purpose;      /* BLOCK_LOAD or BLOCK_PIN, which is passed on to a peer only so that cv why can show it */
+    uint32_t purpose;      /* BLOCK_LOAD or BLOCK_PIN, which is passed on to a peer. Its reader comes later */
     uint8_t tiers;         /* the set of tiers that a load wants */
     uint64_t deadline_ns;  /* the request's deadline */
     uint64_t since_ns;     /* not 0: only check whether a fetch of the block has advanced since then */

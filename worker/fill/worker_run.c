@@ -86,7 +86,7 @@ static struct block_shape shape_of(const struct fetch_run *r)
 static unsigned flags_of(const struct fetch_run *r)
 {
     return (r->kind.pin ? BLOCK_FILL_PINNED : 0) | (r->grown ? BLOCK_FILL_GROWN : 0) |
-           (r->kind.ahead ? BLOCK_FILL_AHEAD : 0);
+           (r->kind.ahead || r->kind.purpose ? BLOCK_FILL_AHEAD : 0);
 }
 
 static int begin_work(struct disk_task *task)

@@ -148,7 +148,7 @@ static bool has_fallback(const struct worker_request *q)
 static int run_work(struct disk_task *task)
 {
     struct worker_request *q = container_of(task, struct worker_request, task);
-    if (worker_request_dead(q))
+    if (worker_request_dead(q) && q->op != WORKER_OP_block_release) /* a client's last release waits for no response */
         return -CV_CANCELLED;
     int r = q->block.inode ? worker_request_route(q, true) : 0;
     if (q->route && worker_route_failed(q->route))

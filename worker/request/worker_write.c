@@ -370,8 +370,10 @@ static void respond_to_fill(struct worker_request *q)
         a.length = min(p.length, q->content);
     }
     const struct block_key key = worker_block_key(&q->block);
-    if (q->flags & BLOCK_LOAD)
+    if (q->flags & BLOCK_LOAD) {
         host_copies_forget(q->net->core->host_copies, &key);
+        block_store_expect(q->store, q->block.inode, q->block.index);
+    }
     if (q->flags & BLOCK_GUESS && q->missed) {
         WORKER_COUNT(q->net->metrics, prefetch_bytes, q->missed);
         fill_prefetch_guessed(worker_fill_prefetch(q->net->core->fill), &q->block, (uint32_t)q->missed);

@@ -39,9 +39,7 @@ month() { # NUMBER DIRECTORIES
     local k paths=() objects
     for ((k = 0; k < $2; k++)); do paths+=(":/data/$(directory $(($1 * 800000 + k)))"); done
     [ "$(c fs ls "${paths[@]}" | grep -c jpg)" = $(($2 * 1000)) ]
-    run c load -r --include '0??-*' "${paths[0]}"
-    [ "$status" = 0 ] || has "have left the cache again" # the cache is full after some months
-    lacks FAILED
+    c load -r --include '0??-*' "${paths[0]}"
     objects=("m/${paths[0]#:/data/}"/00*)
     [ "$(cat "${objects[@]}" | cksum)" = "$(c fs cat "${objects[@]/#m/:/data}" | cksum)" ]
     for ((k = 1000; k < 1002 + $2 / 4; k++)); do [ -d "m/$(directory $(($1 * 800000 + k)))" ]; done

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# cv cost --sizes against real runs of the same reads with half and twice the cache.
+# cv cost --sizes against real runs of the same reads with half and twice the cache, and the simulator against a real run.
 # run-bats: 240 s, long, once
 load ../lib
 
@@ -20,6 +20,10 @@ if load == "epochs":
 elif load == "skewed":
     files = 4 * slots
     order = random.choices(random.sample(range(files), files), [(1 + rank) ** -0.7 for rank in range(files)], k=reads)
+elif load == "sets":
+    ends = [slots * n // 100 for n in (0, 70, 95, 150, 190)]
+    files = ends[-1]
+    order = [f for a, b in zip(ends, ends[1:]) for _ in range(3) for f in random.sample(range(a, b), b - a)]
 else:
     hot = slots * 7 // 10
     files = hot + reads // 3
@@ -67,7 +71,7 @@ predicts() { # WORKERS MIB_OF_EACH FILE_KIB LOAD
         mib=$(jq -n "$2 * $factor")
         predicted=$(jq ".sizes[] | select(.factor == $factor).hit_percent" "curve-$2")
         printf '# %s, %d workers, %s times: predicted %.1f, real %.1f\n' "$4" "$1" "$factor" "$predicted" "$(<"hits-$mib")" >&3
-        jq -ne "($predicted - $(<"hits-$mib")) | fabs <= 5" || wrong=1
+        jq -ne "($predicted - $(<"hits-$mib")) | fabs <= 3" || wrong=1
     done
     jq . "curve-$2"
     [ -z "$wrong" ]
@@ -96,4 +100,32 @@ predicts() { # WORKERS MIB_OF_EACH FILE_KIB LOAD
 
 @test "local readers: a hot set beside a scan" {
     predicts 1 128 1500 scan
+}
+
+# The simulator's cache holds 2,048 files.
+agrees() { # FILE_KIB LOAD
+    local mib=$((2 * $1)) simulated
+    trace "$2" 2048 "$1"
+    replay 1 $mib
+    [ "$1" -le 128 ] || export LARGE=1
+    simulated=$(PATHS=paths TABLE=1 CK_RUN_CASE=the_store_has_the_hits_of_lru_less_two_points \
+        "$CV_BIN/../test/test_block_traces" | awk -F'|' '/paths/ { print $3 }')
+    printf '# %s, files of %d KiB: simulated %.1f, real %.1f\n' "$2" "$1" $simulated "$(<hits-$mib)" >&3
+    jq -ne "($simulated - $(<hits-$mib)) | fabs <= 3"
+}
+
+@test "the simulator: data sets that follow each other" {
+    agrees 64 sets
+}
+
+@test "the simulator: shuffled epochs" {
+    agrees 64 epochs
+}
+
+@test "the simulator: a skewed load of large files" {
+    agrees 256 skewed
+}
+
+@test "the simulator: a hot set of large files beside a scan" {
+    agrees 256 scan
 }

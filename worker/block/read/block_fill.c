@@ -100,8 +100,7 @@ static int begin_in_file(struct block_fill *f)
     pthread_mutex_lock(&s->lock);
     if (r == 0) {
         b->filling |= f->mine;
-        block_use_filled(s, b, f->mine);
-        b->prefetched |= f->ahead;
+        block_use_filled(s, b, f->mine, f->ahead);
         f->fetched = min(b->base_length, b->length);
         f->length = b->length;
     }
@@ -334,8 +333,7 @@ static void become_packed(struct block_fill *f, struct block_file *segment, cons
     b->present = b->checked = 1;
     b->damaged = b->doubt = b->written = b->open = 0;
     b->filling = f->mine = 0;
-    block_use_filled(s, b, 1);
-    b->prefetched = f->ahead;
+    block_use_filled(s, b, 1, f->ahead);
     block_attach(s, b, segment);
     s->clean_news++;
     s->stats.filled_bytes += f->place.length;

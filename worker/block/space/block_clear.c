@@ -22,7 +22,7 @@ struct clearing {
     struct block_store *s;
     struct block_file *file;
     uint64_t length, copied;
-    bool keep_cold, cools;
+    bool keeps_all;
     struct block_batch *batch;
     struct move moves[MOVE_MAX];
     int count;
@@ -34,47 +34,20 @@ static bool lives_here(const struct clearing *c, const struct block *b, uint64_t
     return b->exists && b->packed && b->file == c->file && b->entry_offset == offset;
 }
 
-/* Returns the bytes of the segment's pinned and repeatedly read (warm) entries, which an eviction would have to copy.
- * Only blocks in memory count. *ret_warm: the part that is not pinned. */
-static uint64_t staying_bytes(struct clearing *c, uint64_t *ret_warm)
+/* Returns whether the plan evicts enough of the segment: at most 3/4 of it must be copied. */
+static bool is_worth_evicting(struct clearing *c)
 {
-    uint64_t pinned = 0;
-    *ret_warm = 0;
-    pthread_mutex_lock(&c->s->lock);
+    struct block_store *s = c->s;
+    uint64_t resident = 0, staying = 0;
+    pthread_mutex_lock(&s->lock);
     list_for_each (e, &c->file->blocks) {
-        struct block *b = list_entry(e, struct block, of_file);
-        if (b->pinned || block_heat_cold(&b->heat, 1) == 0)
-            *(b->pinned ? &pinned : ret_warm) += (uint64_t)block_packed_bytes(b->length);
+        const struct block *b = list_entry(e, struct block, of_file);
+        resident += (uint64_t)block_packed_bytes(b->length);
+        staying += b->pinned || !block_use_victims(s, b) ? (uint64_t)block_packed_bytes(b->length) : 0;
     }
-    pthread_mutex_unlock(&c->s->lock);
-    return pinned + *ret_warm;
-}
-
-/* Decide whether to evict the segment that the eviction clock has reached, and age its entries. Errors: -CV_BUSY the
- * segment stays, because over 3/4 of it would have to be copied, or an entry still awaits its first reader. */
-static int decide_eviction(struct clearing *c, enum block_segment_why why)
-{
-    uint64_t warm;
-    bool expects_readers = false;
-    pthread_mutex_lock(&c->s->lock);
-    list_for_each (e, &c->file->blocks) {
-        struct block *b = list_entry(e, struct block, of_file);
-        block_heat_cool_if_idle(&b->heat, &c->s->loop, block_use_time(c->s), b->used_stamp);
-        expects_readers |= block_use_keeps_prefetched(c->s, b);
-        expects_readers |= why != BLOCK_SEGMENT_ANY && block_use_awaits_reader(c->s, b);
-    }
-    pthread_mutex_unlock(&c->s->lock);
-    bool passes = staying_bytes(c, &warm) > c->length / 4 * 3 || expects_readers;
-    c->cools = block_cooling_pass(&c->s->cooling, warm);
-    pthread_mutex_lock(&c->s->lock);
-    list_for_each (e, &c->file->blocks) {
-        struct block *b = list_entry(e, struct block, of_file);
-        if (passes && c->cools)
-            block_cooling_apply(&c->s->loop, &b->heat, 1);
-        block_count_heat(c->s, b);
-    }
-    pthread_mutex_unlock(&c->s->lock);
-    return passes ? -CV_BUSY : 0;
+    staying += block_use_evicts_unloaded(s, c->file->key) ? 0 : c->length - min(c->length, resident);
+    pthread_mutex_unlock(&s->lock);
+    return staying <= c->length / 4 * 3;
 }
 
 /* Copy an entry to the segment for entries that survive an eviction. Errors: -CV_BAD_CHECKSUM the entry is damaged, and
@@ -146,7 +119,7 @@ static int flush_moves(struct clearing *c, int r)
             b->doubt = b->damaged = 0;
         } else if (r == 0) {
             s->stats.evicted_bytes += (uint64_t)block_packed_bytes(b->length);
-            block_use_evicted(s, b, 1);
+            block_use_evicted(s, b, &b->heat, 1);
             b->present = b->checked = b->doubt = b->damaged = 0;
             b->exists = b->epoch != 0;
             b->packed = false;
@@ -176,9 +149,7 @@ static int clear_entry(struct clearing *c, const struct block_entry_head *head, 
     struct block *b = m->block;
     bool lives = lives_here(c, b, offset);
     bool mine = lives && block_try_claim(s, b);
-    bool stay = mine && (c->keep_cold || b->pinned || block_heat_cold(&b->heat, 1) == 0);
-    if (stay && c->cools)
-        block_heat_cool(&b->heat, 1);
+    bool stay = mine && (c->keeps_all || b->pinned || !block_use_victims(s, b));
     if (!mine)
         block_unhold_locked(s, b);
     pthread_mutex_unlock(&s->lock);
@@ -284,19 +255,21 @@ int block_clear_segment(struct block_store *s, uint64_t id, enum block_segment_w
         return -ENOMEM;
     c->s = s;
     c->length = row.bytes;
-    c->keep_cold = why == BLOCK_SEGMENT_COMPACT;
+    c->keeps_all = why == BLOCK_SEGMENT_COMPACT;
     c->batch = batch;
     r = block_file_hold(s, BLOCK_FILE_SEGMENT, id, &c->file);
     if (r < 0)
         return r;
+    if (!c->keeps_all && !is_worth_evicting(c)) {
+        block_file_unhold(s, c->file);
+        return -CV_BUSY;
+    }
     r = block_file_use(s, c->file);
     bool there = r == 0;
     pthread_mutex_lock(&s->lock);
     if (!may_clear(s, c->file, why))
         r = -CV_BUSY;
     pthread_mutex_unlock(&s->lock);
-    if (r == 0 && !c->keep_cold)
-        r = decide_eviction(c, why);
     if (r == 0)
         r = clear_entries(c);
     if (r == 0 || r == -ENOENT)

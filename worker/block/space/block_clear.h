@@ -9,8 +9,8 @@ struct block_freed {
 };
 
 enum block_segment_why {
-    BLOCK_SEGMENT_COMPACT, /* compaction removes dead entries, and copies even the cold live ones */
-    BLOCK_SEGMENT_NOT_OUT, /* evict the cold entries, unless clients have the segment open */
+    BLOCK_SEGMENT_COMPACT, /* compaction removes dead entries, and copies all live ones */
+    BLOCK_SEGMENT_NOT_OUT, /* evict the plan's victims, unless clients have the segment open */
     BLOCK_SEGMENT_ANY,     /* evict even a segment that clients have open, or that is being appended to */
 };
 

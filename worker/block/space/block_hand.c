@@ -4,9 +4,6 @@
  * of inode and block, then all segments, and again. It reads the order from the index, so it needs nothing in memory
  * and continues where it was after a restart. The policy is in block_evict.h. Only one thread evicts at a time
  * (evict_lock). It never waits for a claimed block, because a thread that evicts to make space has claims of its own.
- *
- * During repeated scans of more data than fits (a *loop*), the hand cools only 3 % of the store for the chunks that
- * pass through.
  */
 #include "worker/block/space/block_hand.h"
 
@@ -30,12 +27,12 @@
 
 struct pass {
     struct block_freed freed;
-    uint64_t counted;  /* the part of freed.now that store.cooling has counted */
+    uint64_t counted;  /* the part of freed.now and `waiting` that the policy has counted */
     uint64_t waiting;  /* bytes of the files in the batch */
     uint32_t held_for; /* steps since the first file joined the batch */
     uint32_t rounds;   /* rounds of the clock since something was last freed */
     bool hard;         /* last resort: also evict files that clients have open, and clean chunks of written blocks */
-    bool lowered;      /* in this round of the eviction clock, some data has come closer to eviction */
+    bool kept;         /* in this round of the eviction clock, the plan has kept data that a wider one may take */
     bool in_use;       /* in this round of the eviction clock, some clean data has stayed */
     bool over;         /* another round of the clock would free nothing */
     struct block_batch *batch;
@@ -65,32 +62,9 @@ static int flush(struct block_store *s, struct pass *p)
     return r;
 }
 
-/* Age a block that the eviction clock passes. Returns the chunks of the mask that were cold, and so may be evicted.
- * Lock held. */
-static uint64_t cool_block(struct block_store *s, struct pass *p, struct block *b, uint64_t chunks)
-{
-    uint64_t cold = block_heat_cold(&b->heat, chunks), clean = block_clean_chunks(b);
-    block_heat_pass(&b->heat, &s->cooling, &s->loop, block_use_time(s), b->used_stamp, chunks,
-                    block_charge(b, clean & chunks & ~cold));
-    block_count_heat(s, b);
-    p->lowered |= (clean & ~cold) != 0;
-    p->in_use |= clean != 0;
-    return cold;
-}
-
-static void cool_file(struct block_store *s, struct pass *p, struct block_file *f)
-{
-    pthread_mutex_lock(&s->lock);
-    list_for_each (e, &f->blocks) {
-        struct block *b = list_entry(e, struct block, of_file);
-        cool_block(s, p, b, b->present);
-    }
-    pthread_mutex_unlock(&s->lock);
-}
-
-/* Add the whole file to the batch of evictions if all its data is cold and unused. Returns 1 if it was added, 0 if it
- * stays, or an error. */
-static int retire_cold(struct block_store *s, struct pass *p, struct block_file *f)
+/* Add the whole file to the batch of evictions if the plan evicts all its data, and that is unused. Returns 1 if it was
+ * added, 0 if it stays, or an error. */
+static int retire_victim(struct block_store *s, struct pass *p, struct block_file *f)
 {
     int r = block_retire_prepare(s, f, NULL, true, p->batch, &p->files[p->count]);
     if (r == -CV_BUSY || r == -ENOENT)
@@ -105,29 +79,27 @@ static int retire_cold(struct block_store *s, struct pass *p, struct block_file 
 
 /* ---- single blocks of large files ---- */
 
-static int drop_cold(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index)
+static int drop_victims(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index)
 {
     struct block *b;
     int r = block_hold(s, inode, index, &b);
     if (r < 0)
         return r == -CV_BUSY ? 0 : r;
     pthread_mutex_lock(&s->lock);
-    uint64_t cold = 0, bytes = 0, clean = !block_dirty(b) || p->hard ? block_clean_chunks(b) : 0;
-    bool mine = clean && !b->readers && !b->writers && block_try_claim(s, b);
-    if (mine) {
-        cold = cool_block(s, p, b, clean);
-        bytes = block_charge(b, cold);
-    } else {
-        p->in_use |= clean != 0;
-    }
+    const uint64_t clean = !block_dirty(b) || p->hard ? block_clean_chunks(b) : 0;
+    const uint64_t victims = clean & block_use_victims(s, b), bytes = block_charge(b, victims);
+    const bool mine = victims && !b->readers && !b->writers && block_try_claim(s, b);
+    const struct block_heat heat = b->heat; /* the drop resets it */
+    p->kept |= victims != clean;
+    p->in_use |= clean != (mine ? victims : 0);
     pthread_mutex_unlock(&s->lock);
-    if (cold) {
-        r = block_drop(s, b, cold);
+    if (mine) {
+        r = block_drop(s, b, victims);
         if (r == 0) {
             p->freed.now += bytes;
             pthread_mutex_lock(&s->lock);
             s->stats.evicted_bytes += bytes;
-            block_use_evicted(s, b, cold);
+            block_use_evicted(s, b, &heat, victims);
             pthread_mutex_unlock(&s->lock);
         }
     }
@@ -159,40 +131,41 @@ static int next_blocks(struct block_store *s, uint64_t inode, uint32_t index, ui
     return r < 0 ? r : 0;
 }
 
-/* Returns whether eviction may still spare cold data that the policy expects to be read (block_use.h). That ends after
- * several rounds that freed nothing. */
-static bool may_keep(const struct pass *p)
-{
-    return !p->hard && p->rounds < BLOCK_ROUNDS_MAX / 2;
-}
-
+/* Returns whether the plan spares all clean data of a block. That needs no load of the block or its file. */
 static bool keeps_block(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index,
                         const struct block_row_block *row)
 {
     const bool evictable = row->file_id && row->block_version == row->base_version && !(row->flags & BLOCK_FLAG_PINNED);
-    if (!may_keep(p))
-        return false;
     pthread_mutex_lock(&s->lock);
-    struct block *b = block_find(s, inode, index);
-    const bool kept = b ? !b->loading && (block_use_keeps_prefetched(s, b) || block_use_awaits_reader(s, b))
-                        : evictable && (block_use_keeps_old(s, row->file_id, row->length) ||
-                                        block_use_keeps_new(s, row->file_id, row->length));
+    const struct block *b = block_find(s, inode, index);
+    const bool kept = evictable && (b ? !b->loading && b->present && !block_use_victims(s, b)
+                                      : !block_use_evicts_unloaded(s, row->file_id));
     pthread_mutex_unlock(&s->lock);
-    p->lowered |= kept;
+    p->kept |= kept;
+    p->in_use |= kept;
     return kept;
 }
 
-/* Evict or age the inode's next block from s->hand_index on, or its whole file, and advance the clock. A file that
- * clients have open is evicted whole or not at all. Such files go last, since their space is free only after the
- * descriptors are closed. */
-static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
+/* Record in p that the eviction clock has passed a file or segment without evicting it. */
+static void pass_file(struct block_store *s, struct pass *p, struct block_file *f)
+{
+    pthread_mutex_lock(&s->lock);
+    list_for_each (e, &f->blocks) {
+        const struct block *b = list_entry(e, struct block, of_file);
+        p->in_use |= block_clean_chunks(b) != 0;
+        p->kept |= (block_clean_chunks(b) & ~block_use_victims(s, b)) != 0;
+    }
+    p->kept |= f->type == BLOCK_FILE_SEGMENT && !block_use_evicts_unloaded(s, f->key);
+    pthread_mutex_unlock(&s->lock);
+}
+
+/* Evict the victims in block `index` of a file, or the whole file. *ret_more: the clock must visit its other blocks. A
+ * file that clients have open is evicted whole or not at all. Such files go last, since their space is free only after
+ * the descriptors are closed. */
+static int visit_block(struct block_store *s, struct pass *p, uint64_t inode, uint32_t index, int count, bool *ret_more)
 {
     struct block_file *f;
-    struct block_row_block row = {0};
-    uint32_t index[2];
-    int count, r = next_blocks(s, inode, s->hand_index, index, &count, &row);
-    if (r == 0)
-        r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f);
+    int r = block_file_hold(s, BLOCK_FILE_BACKING, inode, &f);
     if (r < 0)
         return r;
     /* These flags may change after the unlock. That is safe: they only choose the method, and each method checks them
@@ -200,25 +173,35 @@ static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
     pthread_mutex_lock(&s->lock);
     const bool exported = block_file_exported(s, f), out = block_file_out(s, f);
     pthread_mutex_unlock(&s->lock);
-    bool more = false;
-    if (f->exists && count > 0 && keeps_block(s, p, inode, index[0], &row)) {
-        more = !exported;
-    } else if (f->exists && exported) {
-        r = p->hard || !out ? retire_cold(s, p, f) : 0;
+    *ret_more = false;
+    if (f->exists && exported) {
+        r = p->hard || !out ? retire_victim(s, p, f) : 0;
         if (r == 0)
-            cool_file(s, p, f);
+            pass_file(s, p, f);
     } else if (f->exists && s->hand_index == 0 && count == 1) {
-        r = retire_cold(s, p, f);
+        r = retire_victim(s, p, f);
         if (r == 0)
-            r = drop_cold(s, p, inode, index[0]);
+            r = drop_victims(s, p, inode, index);
     } else if (f->exists && count > 0) {
-        r = drop_cold(s, p, inode, index[0]);
-        more = true;
+        r = drop_victims(s, p, inode, index);
+        *ret_more = true;
     }
     block_file_unhold(s, f);
+    return min(r, 0);
+}
+
+/* Visit the inode's next block from s->hand_index on, and advance the clock. */
+static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
+{
+    struct block_row_block row = {0};
+    uint32_t index[2] = {0};
+    int count, r = next_blocks(s, inode, s->hand_index, index, &count, &row);
+    bool more = count > 1;
+    if (r == 0 && !(count && keeps_block(s, p, inode, index[0], &row)))
+        r = visit_block(s, p, inode, index[0], count, &more);
     s->hand_inode = more ? inode : inode + 1;
     s->hand_index = more ? index[0] + 1 : 0;
-    return r < 0 ? r : 0;
+    return r;
 }
 
 /* Move the eviction clock one step through the backing files. Returns 1, or 0 if no file is left in this round. */
@@ -241,29 +224,15 @@ static int step_files(struct block_store *s, struct pass *p)
     return r < 0 ? r : 1;
 }
 
-/* Record in p that the eviction clock has passed a segment without evicting it, and whether it has clean data. */
 static int pass_segment(struct block_store *s, struct pass *p, uint64_t id)
 {
     struct block_file *f;
     int r = block_file_hold(s, BLOCK_FILE_SEGMENT, id, &f);
     if (r < 0)
         return r;
-    pthread_mutex_lock(&s->lock);
-    list_for_each (e, &f->blocks)
-        p->in_use |= block_clean_chunks(list_entry(e, struct block, of_file)) != 0;
-    p->lowered |= p->in_use; /* assume that the segment's clean data has come closer to eviction */
-    block_file_unhold_locked(s, f);
-    pthread_mutex_unlock(&s->lock);
+    pass_file(s, p, f);
+    block_file_unhold(s, f);
     return 0;
-}
-
-static bool keeps_segment(struct block_store *s, struct pass *p, uint64_t id, const struct block_row_segment *row)
-{
-    pthread_mutex_lock(&s->lock);
-    const bool kept = may_keep(p) && row->closed && block_use_keeps_old(s, id, row->bytes);
-    pthread_mutex_unlock(&s->lock);
-    p->lowered |= kept;
-    return kept;
 }
 
 static int step_segments(struct block_store *s, struct pass *p)
@@ -277,41 +246,40 @@ static int step_segments(struct block_store *s, struct pass *p)
     if (r <= 0)
         return r;
     uint64_t id = get_be64(key.p + 1);
-    pthread_mutex_lock(&s->lock);
-    const bool ends = !p->hard && block_use_is_beyond_round(s, id);
-    pthread_mutex_unlock(&s->lock);
-    if (ends)
-        return 0;
-    struct block_row_segment row;
     s->hand_segment = id + 1;
-    r = block_iter_row(i, &row, sizeof(row));
-    if (r < 0 || keeps_segment(s, p, id, &row))
-        return r < 0 ? r : 1;
     r = block_clear_segment(s, id, p->hard ? BLOCK_SEGMENT_ANY : BLOCK_SEGMENT_NOT_OUT, &p->freed);
     if (r == -CV_BUSY)
         r = pass_segment(s, p, id);
     return r < 0 ? r : 1;
 }
 
-static void count_freed(struct block_store *s, struct pass *p)
+/* Tell the policy what was freed, and renew its plan if that is due. */
+static void update_plan(struct block_store *s, struct pass *p, bool ends_round)
 {
-    s->cooling.cold += p->freed.now - p->counted;
-    p->counted = p->freed.now;
+    const uint64_t freed = max(p->counted, p->freed.now + p->waiting);
+    pthread_mutex_lock(&s->lock);
+    block_policy_freed(&s->policy, freed - p->counted);
+    p->counted = freed;
+    if (ends_round)
+        block_use_round(s);
+    block_use_plan(s);
+    pthread_mutex_unlock(&s->lock);
 }
 
 /* Start a new round of the eviction clock. */
 static void begin_round(struct pass *p)
 {
     p->rounds++;
-    /* Give up after a round that has brought no data closer to eviction. The first round is exempt, because it was
+    /* Give up after a round in which the plan has kept no data. The first round is exempt, because it was
      * partial. */
-    p->over = (p->rounds > 1 && !p->lowered) || p->rounds == BLOCK_ROUNDS_MAX;
+    p->over = (p->rounds > 1 && !p->kept) || p->rounds == BLOCK_ROUNDS_MAX;
     if (!p->over)
-        p->lowered = p->in_use = false;
+        p->kept = p->in_use = false;
 }
 
 static int step(struct block_store *s, struct pass *p)
 {
+    update_plan(s, p, false);
     int r = s->hand_segment == 0 ? step_files(s, p) : 0;
     if (r != 0)
         return r;
@@ -320,10 +288,7 @@ static int step(struct block_store *s, struct pass *p)
         return r;
     s->hand_inode = s->hand_segment = s->hand_index = 0;
     r = flush(s, p); /* the eviction clock must not reach a file that is in the batch */
-    count_freed(s, p);
-    pthread_mutex_lock(&s->lock);
-    block_use_round(s);
-    pthread_mutex_unlock(&s->lock);
+    update_plan(s, p, true);
     begin_round(p);
     return r;
 }
@@ -356,8 +321,9 @@ static int run_hand(struct block_store *s, uint64_t bytes, bool hard, struct pas
         }
     }
     int last = flush(s, p);
-    count_freed(s, p);
     pthread_mutex_lock(&s->lock);
+    block_policy_freed(&s->policy, p->freed.now - min(p->freed.now, p->counted));
+    block_policy_rest(&s->policy);
     s->row.hand_inode = s->hand_inode;
     s->row.hand_segment = s->hand_segment;
     pthread_mutex_unlock(&s->lock);
@@ -387,7 +353,7 @@ static bool is_still_vain(struct block_store *s, uint64_t need, uint64_t clean_n
 static uint64_t margin_of(struct block_store *s)
 {
     pthread_mutex_lock(&s->lock);
-    const unsigned part = block_loop_is_on(&s->loop) ? 256 : 64;
+    const unsigned part = block_policy_loops(&s->policy) ? 256 : 64;
     pthread_mutex_unlock(&s->lock);
     return min(s->options.dirs[0].capacity_bytes / part, 64ull << 20);
 }

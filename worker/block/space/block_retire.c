@@ -7,18 +7,18 @@
 #include "worker/block/state/block_state.h"
 #include "worker/block/state/block_use.h"
 
-static bool may_retire(struct block_store *s, const struct block_file *f, const struct block *b, bool only_cold)
+static bool may_retire(struct block_store *s, const struct block_file *f, const struct block *b, bool only_victims)
 {
     if (b->pinned || b->lost || b->filling || b->writers || block_dirty(b))
         return false;
     /* Unlinking would stop counting the space of bytes that are still being read. */
     if (b->readers && !block_file_exported(s, f))
         return false;
-    return !only_cold || block_heat_cold(&b->heat, b->present) == b->present;
+    return !only_victims || block_use_victims(s, b) == b->present;
 }
 
 /* Claim one block of the file, and add it to x. Errors: -CV_BUSY the block may not be dropped now. */
-static int add_block(struct block_store *s, struct block_retire *x, uint32_t index, bool only_cold)
+static int add_block(struct block_store *s, struct block_retire *x, uint32_t index, bool only_victims)
 {
     struct block *b = x->held && x->held->index == index ? x->held : NULL;
     if (x->count == x->capacity) {
@@ -34,7 +34,7 @@ static int add_block(struct block_store *s, struct block_retire *x, uint32_t ind
         return r;
     pthread_mutex_lock(&s->lock);
     bool claimed = b == x->held || block_try_claim(s, b);
-    if (!claimed || b->file != x->file || !may_retire(s, x->file, b, only_cold)) {
+    if (!claimed || b->file != x->file || !may_retire(s, x->file, b, only_victims)) {
         if (claimed && b != x->held)
             block_unclaim(s, b);
         if (b != x->held)
@@ -47,7 +47,7 @@ static int add_block(struct block_store *s, struct block_retire *x, uint32_t ind
     return r;
 }
 
-static int add_blocks(struct block_store *s, struct block_retire *x, bool only_cold)
+static int add_blocks(struct block_store *s, struct block_retire *x, bool only_victims)
 {
     struct block_row_key prefix = block_key_u64(BLOCK_ROW_BLOCK, x->file->key), key;
     struct block_iter *i cleanup(block_iter_free_p) = NULL;
@@ -56,7 +56,7 @@ static int add_blocks(struct block_store *s, struct block_retire *x, bool only_c
         struct block_row_block row;
         r = block_iter_row(i, &row, sizeof(row));
         if (r == 0 && row.file_id == x->file->id)
-            r = add_block(s, x, get_be32(key.p + 9), only_cold);
+            r = add_block(s, x, get_be32(key.p + 9), only_victims);
     }
     return r;
 }
@@ -96,23 +96,23 @@ static void leave_memory(struct block_store *s, struct block *b)
 /* Add the deletion of all claimed blocks to the batch, and remove their data from memory. Both happen under one hold of
  * the lock, so a reader either is noticed here or finds nothing. Errors: -CV_BUSY somebody began to read since the
  * blocks were claimed. */
-static int take_blocks(struct block_store *s, struct block_retire *x, bool only_cold, struct block_batch *batch)
+static int take_blocks(struct block_store *s, struct block_retire *x, bool only_victims, struct block_batch *batch)
 {
     int r = 0;
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; r == 0 && i < x->count; i++)
-        r = may_retire(s, x->file, x->blocks[i], only_cold) ? 0 : -CV_BUSY;
+        r = may_retire(s, x->file, x->blocks[i], only_victims) ? 0 : -CV_BUSY;
     for (uint32_t i = 0; r == 0 && i < x->count; i++) {
         put_block(s, x, batch, x->blocks[i]);
-        if (only_cold)
-            block_use_evicted(s, x->blocks[i], x->blocks[i]->present);
+        if (only_victims)
+            block_use_evicted(s, x->blocks[i], &x->blocks[i]->heat, x->blocks[i]->present);
         leave_memory(s, x->blocks[i]);
     }
     pthread_mutex_unlock(&s->lock);
     return r;
 }
 
-int block_retire_prepare(struct block_store *s, struct block_file *f, struct block *held, bool only_cold,
+int block_retire_prepare(struct block_store *s, struct block_file *f, struct block *held, bool only_victims,
                          struct block_batch *batch, struct block_retire *ret)
 {
     *ret = (struct block_retire){.file = f, .held = held};
@@ -124,9 +124,9 @@ int block_retire_prepare(struct block_store *s, struct block_file *f, struct blo
     pthread_mutex_unlock(&s->lock);
     uint64_t condemned = ret->bytes;
     if (r == 0)
-        r = add_blocks(s, ret, only_cold);
+        r = add_blocks(s, ret, only_victims);
     if (r == 0)
-        r = take_blocks(s, ret, only_cold, batch);
+        r = take_blocks(s, ret, only_victims, batch);
     if (r < 0) {
         block_retire_abort(s, ret);
         return r == -CV_BUSY || r == -ENOENT ? r : block_store_index_error(s, r);

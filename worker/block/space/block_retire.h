@@ -9,7 +9,7 @@
  * claims the file and its blocks, adds to the batch, and hides the blocks' data in memory. After the commit,
  * block_retire_finish() unlinks the file. If the commit has failed, which also fails the store, block_retire_abort()
  * releases the claims. All blocks must be clean, unpinned, and not being filled or written. Unless the file is
- * exported, nobody may read them. With only_cold they must be cold. `held` is a block that the caller has claimed,
+ * exported, nobody may read them. With only_victims the policy's plan must evict them. `held` is a block that the caller has claimed,
  * or NULL. BLOCKING. Errors, which change nothing: -CV_BUSY a block does not qualify; -ENOENT the file is gone. */
 struct block_retire {
     struct block_file *file;
@@ -18,7 +18,7 @@ struct block_retire {
     uint32_t count, capacity;
     uint64_t bytes;
 };
-int block_retire_prepare(struct block_store *s, struct block_file *f, struct block *held, bool only_cold,
+int block_retire_prepare(struct block_store *s, struct block_file *f, struct block *held, bool only_victims,
                          struct block_batch *batch, struct block_retire *ret);
 int block_retire_finish(struct block_store *s, struct block_retire *x);
 void block_retire_abort(struct block_store *s, struct block_retire *x);

@@ -22,6 +22,7 @@
  *   state/  block_unpad.c, block_size.c                   migration from 0.5; truncation by other programs
  *           block_trust.c, block_use.c                    when to verify again; read counts and recent evictions
  *           block_state.c, block_file.c, block_group.c    blocks and files in memory
+ *           block_cohorts.c, block_evict.c                the age of unloaded blocks; the eviction policy
  *           block_space.c, block_commit.c                 space accounting; batches, ids, disk failure
  *           block_generations.c                           the table by which clients learn of changes
  *           block_heal.c                                  a damaged index
@@ -55,7 +56,7 @@
 #include "base/list.h"
 #include "base/pool.h"
 #include "worker/block/disk/block_dir.h"
-#include "worker/block/state/block_evict.h"
+#include "worker/block/state/block_cohorts.h"
 #include "worker/block/state/block_sample.h"
 #include "worker/block/disk/block_format.h"
 #include "worker/block/disk/block_index.h"
@@ -107,19 +108,10 @@ struct block_store {
     bool expects_absent;        /* the last block that was looked up had no row */
     struct list hot;            /* blocks that were read again twice: candidates for a faster tier */
     struct block_ghost *ghosts; /* recently evicted blocks; block_mask + 1 entries */
-    struct block_loop loop;
-    struct {
-        uint64_t until_bytes; /* `overflow` applies until stats.evicted_bytes reaches this */
-        uint64_t old_below;   /* files and segments with lower ids are the old ones */
-        /* During repeated scans, data from before the scans gets a fixed share of all evictions. It has had that share
-         * up to this value of stats.evicted_bytes. */
-        uint64_t aged_bytes;
-        uint64_t round_end; /* the first file id allocated in this round of the eviction clock */
-        uint64_t read_bytes;
-        double early; /* share of the recently refetched chunks that returned before nearly one capacity was read */
-    } overflow;       /* eviction's state while not all cached blocks fit into memory: block_use.h */
+    struct block_policy policy;
+    struct block_cohorts cohorts;
+    uint64_t overflow_until; /* not all cached blocks fit into memory, until stats.evicted_bytes reaches this */
     struct block_samples samples;
-    uint32_t now_s;        /* wall clock at the last maintenance */
     struct list opened;    /* blocks with open chunks, which get checksums when writing has paused */
     uint32_t opened_count; /* length of `opened` at the last maintenance, counted up to that scan's limit */
 
@@ -179,8 +171,7 @@ struct block_store {
     struct block_row_dir row;
     uint64_t hand_inode, hand_segment;
     uint32_t hand_index;
-    uint64_t compact_next;        /* the next segment to check for compaction; guarded by evict_lock */
-    struct block_cooling cooling; /* how fast eviction turns warm blocks cold; guarded by evict_lock */
+    uint64_t compact_next; /* the next segment to check for compaction; guarded by evict_lock */
 
     /* The last eviction that freed nothing: its error, the bytes that it needed, and the count of changes that may make
      * data evictable (clean_news) at that time. Guarded by evict_lock. */

@@ -1,22 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides which cached chunks a worker evicts first. The code does no I/O and takes no lock. The store runs it on its
- * blocks, and block_curve.c on a sample.
+ * blocks, and block_curve.c on a sample. tests/unit/block/test_block_traces.c compares it with LRU and the optimum.
  *
- * Each chunk counts its readers, up to 3, in two bits. At 0 or 1 it is *cold*: read once, as by a scan. Above that it
- * is *warm*. Eviction visits all blocks in a circle, as in the clock algorithm. Its position, the *hand*, evicts cold
- * chunks. It *cools* warm ones, by lowering their counts, only while cold ones are less than a tenth of what it meets,
- * so a scan of any length passes through that tenth. The store remembers what it has evicted lately: such a chunk
- * *returns* with a count of 1 when it is fetched again, and is warm at its first read. These are the three queues of
- * S3-FIFO (Yang et al., SOSP 2023), without a queue in memory. Chunks of a block that is not in memory count as 0,
- * except in a loop (block_use.h).
+ * Time is counted in the bytes that were read, fetched or written. A block's *age* is the time since its last use. A
+ * chunk is *cold* until it is read again, and then *warm*. Eviction takes
  *
- * Repeated scans of more data than fits, such as epochs of training, would defeat that: each chunk returns, and
- * displaces one that is needed just as soon. So when most fetched chunks are returning ones, the store is in a *loop*,
- * and keeps what it has: all of that becomes warm, since the chunks that were not read again yet are needed soonest. A
- * chunk then returns warm only if there is space, or if it returns early. Space comes from warm blocks that have been
- * idle for longer than chunks take to return, as in LIRS (Jiang and Zhang, SIGMETRICS 2002). Time is counted in evicted
- * data.
+ *   1. idle data, oldest first. That is the oldest part of the cache, as far as it is hardly read while new data comes
+ *   2. cold data, oldest first. So a scan passes through the space that the data in use leaves
+ *   3. all data, oldest first
+ *
+ * Loaded and prefetched data is *awaited* until its first read, and goes after all older data. Warm data is *due* while
+ * its readers pause no longer than before. A share of the cache keeps due data even if it seems idle, since a scan and
+ * a new data set look alike. As in ARC, evicted warm data that is needed again raises that share, and cold lowers it.
+ *
+ * The store remembers what it has evicted lately. Such a chunk *returns* when it is fetched again, and is warm if it
+ * was not away for long. When most fetched chunks return late, programs *loop* over more data than fits, as in epochs
+ * of training. Step 2 then takes the newest data first, because it is needed last.
+ *
+ * There is no queue in memory. A histogram sums the cached bytes by kind and age, a *plan* marks the sums that go next,
+ * and the eviction clock (block_hand.c) evicts the chunks that belong to those.
  */
 #pragma once
 
@@ -26,8 +29,20 @@
 #include "base/cleanup.h"
 #include "worker/block/block_store.h"
 
+#define BLOCK_AGES 512u /* classes of age: 16 for each doubling */
+/* Eviction gives up after this many rounds of the clock that free nothing. One may be partial, and six widen the plan
+ * until it has all data. */
+#define BLOCK_ROUNDS_MAX 9
+
+/* How a block has been used. */
 struct block_heat {
-    uint64_t low, high; /* bit c of `low` and of `high` form the read count of chunk c */
+    uint64_t low, high; /* bit c of `low` and of `high` form the read count of chunk c, up to 3 */
+    uint64_t visited;   /* the chunks that were used since one of them was used twice */
+    uint64_t used;      /* the time of the last use */
+    uint32_t used_s;    /* the same by the wall clock; 0: not known */
+    uint32_t due_s;     /* the warm chunks are due until then */
+    uint16_t pause;     /* the class of the longest age at which a chunk of `visited` was read */
+    bool awaited;
 };
 
 /* Reset the counts of chunks that were fetched or evicted. */
@@ -35,15 +50,6 @@ static inline void block_heat_reset(struct block_heat *h, uint64_t chunks)
 {
     h->low &= ~chunks;
     h->high &= ~chunks;
-}
-
-/* Count a reader of these chunks. The caller must not count a reader that only continues where it stopped. */
-static inline void block_heat_read(struct block_heat *h, uint64_t chunks)
-{
-    uint64_t up = chunks & ~(h->low & h->high);
-    uint64_t carry = h->low & up;
-    h->low ^= up;
-    h->high ^= carry;
 }
 
 /* Lower the read count of each warm chunk in the mask by one. */
@@ -55,130 +61,61 @@ static inline void block_heat_cool(struct block_heat *h, uint64_t chunks)
     h->high ^= borrow;
 }
 
-/* Lower the read counts of these chunks to 1 at once. */
-static inline void block_heat_make_cold(struct block_heat *h, uint64_t chunks)
-{
-    h->low |= chunks & h->high;
-    h->high &= ~chunks;
-}
-
-/* Raise the read counts of the cold chunks in the mask to 2. */
-static inline void block_heat_make_warm(struct block_heat *h, uint64_t chunks)
-{
-    h->low &= ~(chunks & ~h->high);
-    h->high |= chunks;
-}
-
-/* Returns the chunks of the mask that are cold, and so may be evicted. */
-static inline uint64_t block_heat_cold(const struct block_heat *h, uint64_t chunks)
-{
-    return chunks & ~h->high;
-}
-
 /* Returns the chunks that have the highest read count, 3. */
 static inline uint64_t block_heat_hot(const struct block_heat *h)
 {
     return h->low & h->high;
 }
 
-/* ---- how much warm data the eviction clock cools ---- */
+enum block_kind_of_use { BLOCK_COLD, BLOCK_WARM, BLOCK_DUE, BLOCK_KINDS_OF_USE };
 
-#define BLOCK_COOLING_ALL  256u
-#define BLOCK_COLD_PERCENT 10u
-
-struct block_cooling {
-    /* Warm bytes that the eviction clock has passed in this round, and cold bytes that it has freed. */
-    uint64_t warm, cold;
-    uint32_t share; /* the share of warm blocks to cool, out of BLOCK_COOLING_ALL */
-    uint32_t owed;
-    /* Consecutive rounds of the clock that freed nothing; cooled chunks are freed only a round later. */
-    uint32_t in_vain;
+/* The evictable bytes of a cache. */
+struct block_histogram {
+    uint64_t at; /* the time at which the ages are taken */
+    uint64_t bytes[BLOCK_KINDS_OF_USE][BLOCK_AGES], total;
+    uint64_t held; /* further cached bytes, which cannot be evicted now */
 };
 
-/* Count warm bytes that the eviction clock passes. Returns whether it should lower their read counts, which it does for
- * the fraction c->share of the calls. */
-static inline bool block_cooling_pass(struct block_cooling *c, uint64_t bytes)
-{
-    if (!bytes)
-        return false;
-    c->warm += bytes;
-    c->owed += c->share;
-    bool due = c->owed >= BLOCK_COOLING_ALL;
-    c->owed %= BLOCK_COOLING_ALL;
-    return due;
-}
+struct block_policy {
+    uint64_t capacity; /* the owner sets this and now_s */
+    uint32_t now_s;
+    uint64_t now;
 
-/* ---- loops: repeated scans of more data than fits ---- */
+    /* Recent traffic in bytes: what was read again, by the age that it had; what was fetched or written; one chunk. */
+    float reread[BLOCK_AGES], arrived, chunk;
+    float fading; /* how far those sums have aged since they were last lowered */
+    /* Moving averages. */
+    double returning; /* the share of fetched chunks that return */
+    double early;     /* the share of those whose age is below the capacity, so that they would fit */
+    double wasted;    /* the share of new data that is not read again */
+    double lean;      /* returns of warm chunks raise the share of due data by this, and those of cold ones lower it */
 
-#define BLOCK_LOOP_COLD_PERCENT 3u
-/* An evicted chunk that is fetched again counts as *returning*, unless over this many times the capacity was evicted in
- * between. */
-#define BLOCK_LOOP_CAPACITIES 4u
-
-struct block_loop {
-    /* The fraction of recent fetches that brought back evicted chunks; it averages over a sixteenth of the capacity. */
-    double returning;
-    double longest; /* the longest time between two uses of a refetched chunk, in evicted data; it decays */
-    uint64_t space; /* bytes of refetched chunks that may start as warm in this round */
-    bool begun;     /* a loop of repeated scans has begun, and `returning` has not fallen to a tenth since */
+    struct {
+        bool is_valid;
+        uint64_t at;
+        bool goes[BLOCK_KINDS_OF_USE][BLOCK_AGES];
+        uint64_t step;   /* the next plan is due when this much has been evicted */
+        uint64_t oldest; /* the age of the oldest data that is not idle */
+    } plan;
+    uint64_t freed_by_plan, freed_in_round;
+    unsigned width; /* plans mark 2^width times as much as usual, because the marked data could not be evicted */
 };
 
-static inline bool block_loop_is_on(const struct block_loop *l)
+static inline bool block_policy_loops(const struct block_policy *p)
 {
-    return l->returning > 0.5;
+    return p->returning > 0.5 && p->early < 0.5;
 }
 
-/* Count a fetch, to detect repeated scans of more data than fits (a loop). part: its size as a fraction of the
- * capacity. returns: the chunk was evicted recently. away: the time since its last use. Returns whether a loop
- * begins. */
-static inline bool block_loop_note(struct block_loop *l, double part, bool returns, uint32_t away)
+/* Background eviction starts at the high watermark of used bytes, and stops at the low one. During repeated scans of
+ * more data than fits (a loop) both are higher, because any unused space then lowers the hit rate. */
+static inline uint64_t block_policy_high_water(const struct block_policy *p, uint64_t capacity)
 {
-    l->returning += (returns - l->returning) * part / (part + 1.0 / 16);
-    l->longest /= 1 + part;
-    if (returns && away > l->longest)
-        l->longest = away;
-    const bool begins = !l->begun && block_loop_is_on(l);
-    l->begun = begins || (l->begun && l->returning > 0.1);
-    l->space = begins ? 0 : l->space;
-    return begins;
+    return capacity / 100 * (block_policy_loops(p) ? 100 : 96);
 }
 
-/* During repeated scans of more data than fits (a loop), returns whether evicted bytes that are fetched again may count
- * as frequently read (warm) at once. They may if there is space, or if they have returned early. */
-static inline bool block_loop_admit(struct block_loop *l, uint64_t bytes, uint32_t away)
+static inline uint64_t block_policy_low_water(const struct block_policy *p, uint64_t capacity)
 {
-    bool fits = bytes <= l->space;
-    l->space -= fits ? bytes : 0;
-    return fits || away < l->longest / 8;
-}
-
-/* Lower the read counts of chunks that the eviction clock passes. During repeated scans (a loop), the chunks become
- * cold at once: the clock then cools so few that the next round must be able to evict them. */
-static inline void block_cooling_apply(const struct block_loop *l, struct block_heat *h, uint64_t chunks)
-{
-    (block_loop_is_on(l) ? block_heat_make_cold : block_heat_cool)(h, chunks);
-}
-
-/* Choose the share of frequently read (warm) blocks whose read counts the next round of the eviction clock lowers
- * (cools). The further the last round has fallen short of its target of evictable (cold) data, the more the next one
- * cools. During repeated scans (a loop), each replaced chunk causes a miss. So the clock then cools only half of what
- * is missing, ignores a shortfall of up to half the target, and after cooling waits to see what the next round
- * frees. */
-static inline void block_cooling_round(struct block_cooling *c, struct block_loop *l)
-{
-    const bool loops = block_loop_is_on(l);
-    uint64_t aim = (c->warm + c->cold) / 100 * (loops ? BLOCK_LOOP_COLD_PERCENT : BLOCK_COLD_PERCENT);
-    if (c->cold >= (loops ? aim / 2 : aim) || (loops && c->share && c->in_vain <= 2))
-        c->share = 0;
-    else if (loops && (c->cold || c->in_vain < 2))
-        c->share = (uint32_t)((aim - c->cold) / 2 * BLOCK_COOLING_ALL / c->warm);
-    else
-        c->share = BLOCK_COOLING_ALL - (uint32_t)(c->cold * BLOCK_COOLING_ALL / aim);
-    if (loops && c->share && !c->cold)
-        c->owed = BLOCK_COOLING_ALL - 1; /* cool at least one block, however few there are */
-    l->space = c->cold > 2 * aim ? c->cold / 2 - aim : 0;
-    c->in_vain = c->cold ? 0 : c->in_vain + 1;
-    c->warm = c->cold = 0;
+    return capacity / 100 * (block_policy_loops(p) ? 99 : 94);
 }
 
 /* Returns the size of a segment. A store reserves one segment for the entries that survive an eviction. */
@@ -187,83 +124,51 @@ static inline uint32_t block_segment_bytes_of(uint64_t capacity)
     return (uint32_t)min(max(capacity / 128, (uint64_t)1 << 20), (uint64_t)64 << 20);
 }
 
-/* Background eviction starts at the high watermark of used bytes, and stops at the low one. During repeated scans of
- * more data than fits (a loop) both are higher, because any unused space then lowers the hit rate. */
-static inline uint64_t block_loop_high_water(const struct block_loop *l, uint64_t capacity)
-{
-    return capacity / 100 * (block_loop_is_on(l) ? 100 : 96);
-}
+/* ---- uses. `bytes` is the size of the chunks ---- */
 
-static inline uint64_t block_loop_low_water(const struct block_loop *l, uint64_t capacity)
-{
-    return capacity / 100 * (block_loop_is_on(l) ? 99 : 94);
-}
+/* Note that the block is in use now, without counting a read. */
+void block_policy_touch(const struct block_policy *p, struct block_heat *h);
 
-/* ---- what depends on time ---- */
-
-/* During repeated scans, a block in use is read again within block_loop.longest. A block counts as idle when it has
- * been unused for this many times as long. */
-#define BLOCK_IDLE_FACTOR 1.25
-/* Eviction gives up after this many rounds of the clock that free nothing. It may need six: one is partial, two find no
- * cold chunk, two cool a chunk from 3 to 1, and the next evicts it. */
-#define BLOCK_ROUNDS_MAX 8
-
-struct block_time {
-    uint32_t stamp; /* the time, counted in units of evicted data */
-    uint64_t capacity;
-};
-
-static inline struct block_time block_time_of(uint64_t evicted_bytes, uint64_t capacity)
-{
-    return (struct block_time){(uint32_t)(evicted_bytes / BLOCK_UNIT_BYTES), capacity};
-}
+/* Count a reader of these chunks. The caller must not count a reader that only continues where it stopped. */
+void block_policy_read(struct block_policy *p, struct block_heat *h, uint64_t chunks, uint64_t bytes);
 
 /* Remembers the evicted chunks of a block. */
 struct block_ghost {
-    uint32_t tag;        /* a hash of inode and block index */
-    uint32_t stamp;      /* when the chunks were evicted */
-    uint32_t used_stamp; /* when the block was last used */
-    uint32_t read_stamp; /* how much the store had read by the eviction, in BLOCK_UNIT_BYTES */
     uint64_t chunks;
+    uint64_t used; /* when the block was last used */
+    uint32_t tag;  /* for the owner: which block it is */
+    bool was_warm;
 };
 
-/* Returns the evicted chunks that g remembers, or 0 once `capacities` times the capacity has been evicted after
- * them. */
-static inline uint64_t block_ghost_chunks(const struct block_ghost *g, struct block_time t, unsigned capacities)
-{
-    return t.stamp - g->stamp <= capacities * (t.capacity / BLOCK_UNIT_BYTES) ? g->chunks : 0;
-}
+/* Returns the chunks of g that would count as returning. */
+uint64_t block_policy_remembers(const struct block_policy *p, const struct block_ghost *g);
 
-/* Set the first read counts of fetched chunks. g remembers the block's last eviction. Returns whether a loop of
- * repeated scans begins: the caller must then make all cached chunks warm. */
-static inline bool block_heat_fill(struct block_heat *h, struct block_loop *l, struct block_time t,
-                                   const struct block_ghost *g, uint64_t chunks, uint64_t bytes)
-{
-    const uint32_t away = t.stamp - g->used_stamp;
-    const bool returns = block_ghost_chunks(g, t, BLOCK_LOOP_CAPACITIES) & chunks;
-    const bool begins = block_loop_note(l, (double)bytes / (double)(t.capacity + 1), returns, away);
-    block_heat_reset(h, chunks);
-    if (!block_loop_is_on(l))
-        h->low |= chunks & block_ghost_chunks(g, t, 1);
-    else if (returns && block_loop_admit(l, bytes, away))
-        h->low |= chunks & g->chunks;
-    return begins;
-}
+/* Count a fetch of these chunks. g may be NULL: nothing is known of an earlier eviction. weight: for how many fetches
+ * this one stands in the count of returns, if only a sample of the evictions is remembered. */
+void block_policy_fetch(struct block_policy *p, struct block_heat *h, uint64_t chunks, uint64_t bytes,
+                        const struct block_ghost *g, uint64_t weight);
 
-/* During repeated scans (a loop), make a block cold if the scans no longer read it. */
-static inline void block_heat_cool_if_idle(struct block_heat *h, const struct block_loop *l, struct block_time t,
-                                           uint32_t used_stamp)
-{
-    if (block_loop_is_on(l) && t.stamp - used_stamp > BLOCK_IDLE_FACTOR * l->longest)
-        block_heat_make_cold(h, UINT64_MAX);
-}
+void block_policy_write(struct block_policy *p, struct block_heat *h, uint64_t bytes);
 
-/* Update a block's read counts when the eviction clock passes these chunks. warm_bytes: the size of the warm ones,
- * which are not evicted. */
-static inline void block_heat_pass(struct block_heat *h, struct block_cooling *c, const struct block_loop *l,
-                                   struct block_time t, uint32_t used_stamp, uint64_t chunks, uint64_t warm_bytes)
-{
-    if (block_cooling_pass(c, warm_bytes))
-        block_cooling_apply(l, h, chunks);
-    block_heat_cool_if_idle(h, l, t, used_stamp);
-}
+/* ---- eviction ---- */
+
+/* Returns whether the owner must take a histogram, and call block_policy_plan(), before it evicts more. */
+bool block_policy_wants_plan(const struct block_policy *p);
+
+/* Add a block's evictable bytes, in its cold and in its warm chunks, to a histogram that began as {p->now}. */
+void block_histogram_add(struct block_histogram *c, const struct block_policy *p, const struct block_heat *h,
+                         uint64_t cold_bytes, uint64_t warm_bytes);
+
+void block_policy_plan(struct block_policy *p, const struct block_histogram *c);
+
+/* Returns the chunks of the mask that the plan evicts. */
+uint64_t block_policy_victims(const struct block_policy *p, const struct block_heat *h, uint64_t chunks);
+
+void block_policy_freed(struct block_policy *p, uint64_t bytes);
+
+/* Call it when the eviction clock has finished a round. Returns whether that has freed too little. The next plan is
+ * then wider. */
+bool block_policy_end_round(struct block_policy *p);
+
+/* Call it when an eviction has ended, so that the next one does not begin with a plan of last resort. */
+void block_policy_rest(struct block_policy *p);

@@ -67,6 +67,8 @@ void block_attach(struct block_store *s, struct block *b, struct block_file *f)
         list_push_back(&f->blocks, &b->of_file);
     }
     b->file = f;
+    if (f && block_dirty(b))
+        block_policy_touch(&s->policy, &b->heat);
     block_count_heat(s, b);
     if (old) {
         b->in_file = 0;
@@ -135,6 +137,25 @@ static int checks_before_eviction(const struct block_store *s, const struct bloc
     return b->watched && s->opened_count < s->block_count / 4 ? 512 : b->heat.high ? 64 : 0;
 }
 
+static void join_cohort(struct block_store *s, const struct block *b)
+{
+    const uint64_t bytes = block_evictable_bytes(b, b->present);
+    if (!bytes)
+        return;
+    s->overflow_until = s->stats.evicted_bytes + s->capacity;
+    block_cohorts_add(&s->cohorts, b->file->id, bytes, &b->heat, s->capacity);
+}
+
+static void leave_cohort(struct block_store *s, struct block *b)
+{
+    const uint64_t bytes = block_evictable_bytes(b, b->present);
+    if (!bytes)
+        return;
+    struct block_cohort *k = block_cohorts_find(&s->cohorts, b->file->id);
+    k->bytes -= min(k->bytes, bytes);
+    b->heat = block_cohort_heat(k, b->present);
+}
+
 /* Unload one block that was not used lately, with the clock algorithm. A rarely read block is preferred if one is near.
  * The search is bounded. Recently used blocks do not count against the bound, because the whole table may consist of
  * them; each is skipped only once per use. */
@@ -145,8 +166,7 @@ static bool unload_one(struct block_store *s)
         if (idle(b) && !b->recent && i >= checks_before_eviction(s, b)) {
             note_unloaded(s, b);
             count_unloaded(s);
-            if (b->present && !block_dirty(b))
-                s->overflow.until_bytes = s->stats.evicted_bytes + s->capacity;
+            join_cohort(s, b);
             forget(s, b);
             return true;
         }
@@ -290,6 +310,7 @@ static int load_data(struct block_store *s, struct block *b, const struct block_
     pthread_mutex_lock(&s->lock);
     if (r >= 0 && b->exists && f->exists)
         block_attach(s, b, f);
+    leave_cohort(s, b);
     b->unsaved = b->file && block_unsaved(b);
     if (b->file && !b->packed && block_dirty(b)) {
         b->in_file = row->in_file;

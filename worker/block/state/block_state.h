@@ -49,8 +49,6 @@ struct block {
         uint8_t chunk;
         uint16_t units;  /* mask of the 64 KiB units that this pass has read */
     } passes[4];         /* readers' recent passes through chunks: block_use.c */
-    uint32_t used_s;     /* when the block was last fetched or read; 0: not since it was loaded */
-    uint32_t used_stamp; /* the time of the last use, on a clock that advances with the evicted bytes */
     uint32_t warm_bytes; /* the block's part of its file's warm_bytes, and of stats.warm_bytes */
     uint32_t cold_bytes; /* the block's part of its file's cold_bytes */
     uint32_t refs, readers, writers;
@@ -62,8 +60,6 @@ struct block {
     bool unsaved;       /* `length` or `torn` has changed since the index row was written */
     bool watched;       /* the index marks the block as being written (BLOCK_ROW_WRITING), so writes may begin */
     bool cleaning;      /* a thread is in block_write_clean() */
-    bool unread;        /* the block was not read since its last fill */
-    bool prefetched;    /* the block was prefetched, and no reader or eviction has visited it since */
     bool was_opened;    /* a local client has opened the block */
     bool recent;        /* the block was used since unload_one() last passed it */
     uint8_t page_shift; /* page_shift of the directory's identity */
@@ -96,6 +92,12 @@ uint64_t block_charge(const struct block *b, uint64_t chunks);
 static inline uint32_t block_bytes_of(const struct block *b, uint64_t chunks)
 {
     return min((uint32_t)__builtin_popcountll(chunks) * BLOCK_CHUNK_BYTES, b->length);
+}
+
+static inline int64_t block_packed_bytes(uint32_t length)
+{
+    return (int64_t)((sizeof(struct block_entry_head) + length + BLOCK_SEGMENT_ALIGN - 1) / BLOCK_SEGMENT_ALIGN *
+                     BLOCK_SEGMENT_ALIGN);
 }
 
 /* Returns the block, or NULL if it is not in memory. Lock held. */
@@ -168,6 +170,14 @@ static inline uint64_t block_clean_chunks(const struct block *b)
     return b->pinned || b->lost ? 0 : block_dirty(b) ? b->present & ~b->written & ~b->open : b->present;
 }
 
+/* Returns the space that evicting these chunks would free. The clean chunks of a written block do not count, since they
+ * are the last resort. */
+static inline uint64_t block_evictable_bytes(const struct block *b, uint64_t chunks)
+{
+    chunks &= b->file && !block_dirty(b) ? block_clean_chunks(b) : 0;
+    return !chunks ? 0 : b->packed ? (uint64_t)block_packed_bytes(b->length) : block_bytes_of(b, chunks);
+}
+
 /* Returns the chunks that are known to be zeros: neither this store nor the under file system ever had them. */
 uint64_t block_zero_chunks(const struct block *b);
 
@@ -188,11 +198,6 @@ struct block_row_chunk block_open_row(const struct block *b, uint32_t allocated,
 void block_put_packed_row(struct block_batch *batch, const struct block *b, uint64_t segment, uint32_t offset,
                           const uint32_t unit_crc[2], uint64_t checksum_seq);
 void block_put_chunk(struct block_batch *batch, const struct block *b, uint32_t chunk, struct block_row_chunk *row);
-static inline int64_t block_packed_bytes(uint32_t length)
-{
-    return (int64_t)((sizeof(struct block_entry_head) + length + BLOCK_SEGMENT_ALIGN - 1) / BLOCK_SEGMENT_ALIGN *
-                     BLOCK_SEGMENT_ALIGN);
-}
 
 /* Write the versions, the epoch and the flag `lost` of a claimed block to its index row, and keep the rest of the row.
  * Lock not held, BLOCKING. */

@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counts the reads of blocks and remembers recent evictions, as input for the eviction policy (block_evict.h). */
+/* Runs the eviction policy on the blocks of a store (block_use.h). */
 #include "worker/block/state/block_use.h"
 
+#include <sched.h>
 #include <sys/stat.h>
 
 #include "base/bound.h"
 #include "base/hash.h"
 
-#define HOT_CHECKS 4096         /* blocks that one block_store_take_hot() checks */
-#define GROWTH_MAX (128u << 20) /* of block_file.growth */
-#define OLD_PART   8            /* one in this many evicted bytes is old data, so that unread data leaves in the end */
+#define HOT_CHECKS       4096         /* blocks that one block_store_take_hot() checks */
+#define GROWTH_MAX       (128u << 20) /* of block_file.growth */
+#define VISITS_AT_A_TIME 2048u        /* blocks that a walk over all of them visits before it releases the lock */
+#define IN_USE_S         86400u
 
 /* ---- reads ---- */
 
@@ -32,14 +34,11 @@ static void sample(struct block_store *s, struct block *b, uint64_t chunks)
 
 static void count_read(struct block_store *s, struct block *b, uint64_t chunks)
 {
-    block_heat_read(&b->heat, chunks & b->present);
+    if (chunks & b->present)
+        block_policy_read(&s->policy, &b->heat, chunks & b->present, block_bytes_of(b, chunks & b->present));
     block_count_heat(s, b);
     sample(s, b, chunks & b->present);
-    s->overflow.read_bytes += block_bytes_of(b, chunks & b->present);
     b->recent = true;
-    b->unread = b->prefetched = false;
-    b->used_stamp = block_use_time(s).stamp;
-    b->used_s = s->now_s;
     if (block_heat_hot(&b->heat) & chunks && list_empty(&b->of_hot))
         list_push_back(&s->hot, &b->of_hot);
 }
@@ -80,11 +79,23 @@ void block_store_opened(struct block_store *s, uint64_t inode, uint32_t index, b
     struct block *b = block_find(s, inode, index);
     if (b && !b->loading && again) {
         sample(s, b, b->present & b->fetched);
+        b->heat.awaited = false;
     } else if (b && !b->loading) {
         if (b->was_opened) /* count the first opener's reads of the chunks that were fetched after its open */
             b->heat.low |= b->present & ~b->heat.high;
         b->was_opened = true;
         count_read(s, b, b->present);
+    }
+    pthread_mutex_unlock(&s->lock);
+}
+
+void block_store_expect(struct block_store *s, uint64_t inode, uint32_t index)
+{
+    pthread_mutex_lock(&s->lock);
+    struct block *b = block_find(s, inode, index);
+    if (b && !b->loading) {
+        block_policy_touch(&s->policy, &b->heat);
+        b->heat.awaited = true;
     }
     pthread_mutex_unlock(&s->lock);
 }
@@ -98,134 +109,120 @@ static struct block_ghost *ghost_of(const struct block_store *s, const struct bl
     return &s->ghosts[hash & s->block_mask];
 }
 
-static bool overflows(const struct block_store *s)
-{
-    return s->stats.evicted_bytes < s->overflow.until_bytes;
-}
-
-static uint32_t read_stamp_of(const struct block_store *s)
-{
-    return (uint32_t)(s->overflow.read_bytes / BLOCK_UNIT_BYTES);
-}
-
-/* Count an evicted chunk that is fetched again, and whether that was early: before programs had read 3/4 of the
- * capacity since the eviction. If most return early, the working set would fit into the store, and unused old data
- * should make room. */
-static void note_return(struct block_store *s, const struct block_ghost *g, uint64_t bytes)
-{
-    const double part = (double)bytes / (double)(s->capacity + 1);
-    const bool early = read_stamp_of(s) - g->read_stamp < s->capacity / BLOCK_UNIT_BYTES * 3 / 4;
-    s->overflow.early += (early - s->overflow.early) * part / (part + 1.0 / 4);
-}
-
 /* Returns how many blocks of its size b represents in the sample of evictions; 0: b is not sampled. The rate is chosen
- * so that the sample fills half of the table of evicted blocks (ghosts). */
+ * so that the table of evicted blocks (ghosts) covers eight times the capacity. */
 static uint64_t sample_weight(const struct block_store *s, const struct block *b)
 {
-    if (!overflows(s))
+    if (s->stats.evicted_bytes >= s->overflow_until)
         return 1;
-    const uint64_t bytes_per_ghost = 2 * BLOCK_LOOP_CAPACITIES * s->capacity / (s->block_mask + 1ull);
+    const uint64_t bytes_per_ghost = 8 * s->capacity / (s->block_mask + 1ull);
     const uint64_t weight = max(bytes_per_ghost / max(b->length, BLOCK_PAGE), UINT64_C(1));
     uint32_t tag;
     (void)ghost_of(s, b, &tag);
     return tag % weight ? 0 : weight;
 }
 
-void block_use_evicted(struct block_store *s, const struct block *b, uint64_t chunks)
+void block_use_evicted(struct block_store *s, const struct block *b, const struct block_heat *h, uint64_t chunks)
 {
     if (!sample_weight(s, b))
         return;
-    const struct block_time t = block_use_time(s);
     uint32_t tag;
     struct block_ghost *g = ghost_of(s, b, &tag);
-    *g = (struct block_ghost){tag, t.stamp, b->used_stamp, read_stamp_of(s),
-                              (g->tag == tag ? block_ghost_chunks(g, t, 1) : 0) | chunks};
+    *g = (struct block_ghost){(g->tag == tag ? block_policy_remembers(&s->policy, g) : 0) | chunks, h->used, tag,
+                              (h->high & chunks) != 0};
 }
 
-/* Mark all cached chunks as warm, so that eviction takes them last. This happens when repeated scans begin. It includes
- * the chunks that were just fetched again, although the scans need those last, but they are few. */
-static void warm_all(struct block_store *s)
+void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks, bool ahead)
 {
-    s->overflow.old_below = s->id_next;
-    s->overflow.early = 0;
-    list_for_each (e, &s->lru) {
-        struct block *b = list_entry(e, struct block, lru);
-        block_heat_make_warm(&b->heat, b->loading ? 0 : b->present);
-        if (!b->loading)
-            block_count_heat(s, b);
-    }
-}
-
-void block_use_filled(struct block_store *s, struct block *b, uint64_t chunks)
-{
-    static const struct block_ghost none;
-    const struct block_time t = block_use_time(s);
     const uint64_t bytes = block_bytes_of(b, chunks);
     uint32_t tag;
     const struct block_ghost *g = ghost_of(s, b, &tag);
-    const uint64_t weight = sample_weight(s, b);
-    if (g->tag == tag && g->chunks & chunks)
-        note_return(s, g, bytes * weight);
-    if (!weight)
-        block_heat_reset(&b->heat, chunks);
-    else if (block_heat_fill(&b->heat, &s->loop, t, g->tag == tag ? g : &none, chunks, bytes * weight))
-        warm_all(s);
+    block_policy_fetch(&s->policy, &b->heat, chunks, bytes, g->tag == tag ? g : NULL, sample_weight(s, b));
     if (b->file)
         b->file->growth = (uint32_t)min(b->file->growth + 2 * bytes, (uint64_t)GROWTH_MAX);
-    b->unread = true;
+    b->heat.awaited |= ahead;
     b->fetched |= chunks;
     b->was_opened &= (b->present & ~chunks) != 0;
-    b->used_stamp = t.stamp;
-    b->used_s = s->now_s;
     memset(b->passes, 0, sizeof(b->passes));
 }
 
-bool block_use_awaits_reader(const struct block_store *s, const struct block *b)
+/* ---- the histogram ---- */
+
+/* Visit the blocks in memory. Some may be missed or visited twice, because others go on while the lock is released. */
+static void visit_blocks(struct block_store *s, void (*visit)(struct block_store *, const struct block *, void *),
+                         void *arg)
 {
-    return block_loop_is_on(&s->loop) && b->unread &&
-           block_use_time(s).stamp - b->used_stamp < s->capacity / BLOCK_UNIT_BYTES * BLOCK_COLD_PERCENT / 100;
+    struct list *e = s->lru.next;
+    for (uint64_t left = s->block_count; left && e != &s->lru; left--) {
+        struct block *b = list_entry(e, struct block, lru);
+        const bool pauses = left % VISITS_AT_A_TIME == 0 && !b->loading;
+        if (pauses) {
+            b->refs++;
+            pthread_mutex_unlock(&s->lock);
+            sched_yield();
+            pthread_mutex_lock(&s->lock);
+        }
+        if (!b->loading)
+            visit(s, b, arg);
+        e = e->next;
+        if (pauses)
+            block_unhold_locked(s, b);
+    }
 }
 
-bool block_use_keeps_prefetched(struct block_store *s, struct block *b)
+/* Only the last resort evicts the files that clients have open. */
+static void add_to_histogram(struct block_store *s, const struct block *b, void *arg)
 {
-    const bool kept = b->prefetched && !block_loop_is_on(&s->loop);
-    b->prefetched = false;
-    s->cooling.cold += kept ? block_bytes_of(b, block_heat_cold(&b->heat, b->present)) : 0;
-    return kept;
+    struct block_histogram *c = arg;
+    if (b->file && block_file_out(s, b->file))
+        c->held += block_evictable_bytes(b, b->present);
+    else
+        block_histogram_add(c, &s->policy, &b->heat, block_evictable_bytes(b, ~b->heat.high),
+                            block_evictable_bytes(b, b->heat.high));
 }
 
-/* ---- eviction when not all blocks fit into memory ---- */
-
-bool block_use_keeps_old(struct block_store *s, uint64_t id, uint64_t bytes)
+void block_use_plan(struct block_store *s)
 {
-    if (!overflows(s) || !block_loop_is_on(&s->loop) || s->overflow.early > 0.5 || id >= s->overflow.old_below)
-        return false;
-    const uint64_t evicted = s->stats.evicted_bytes;
-    s->overflow.aged_bytes = max(s->overflow.aged_bytes, evicted - min(evicted, s->capacity / OLD_PART));
-    if (s->overflow.aged_bytes >= evicted)
-        return !block_cooling_pass(&s->cooling, bytes);
-    s->overflow.aged_bytes += OLD_PART * bytes;
-    return false;
+    if (!block_policy_wants_plan(&s->policy))
+        return;
+    struct block_histogram histogram = {s->policy.now};
+    visit_blocks(s, add_to_histogram, &histogram);
+    for (const struct block_cohort *k = s->cohorts.all; k < s->cohorts.all + s->cohorts.count; k++) {
+        const struct block_heat heat = block_cohort_heat(k, 1);
+        block_histogram_add(&histogram, &s->policy, &heat, k->bytes, 0);
+    }
+    block_policy_plan(&s->policy, &histogram);
 }
 
-bool block_use_is_beyond_round(const struct block_store *s, uint64_t id)
+bool block_use_evicts_unloaded(struct block_store *s, uint64_t id)
 {
-    return overflows(s) && id >= s->overflow.round_end;
+    const struct block_cohort *k = block_cohorts_find(&s->cohorts, id);
+    const struct block_heat heat = block_cohort_heat(k, 1);
+    return !k->bytes || block_policy_victims(&s->policy, &heat, 1);
 }
 
-bool block_use_keeps_new(struct block_store *s, uint64_t id, uint64_t bytes)
-{
-    const bool kept = !block_loop_is_on(&s->loop) && s->overflow.round_end && block_use_is_beyond_round(s, id);
-    s->cooling.cold += kept ? bytes : 0;
-    return kept;
-}
-
+/* If a round finds nothing in the first cohort, the rest of its bytes are written or pinned. */
 void block_use_round(struct block_store *s)
 {
-    s->overflow.round_end = s->id_next;
-    block_cooling_round(&s->cooling, &s->loop);
-    if (s->loop.space) /* the store has too much cold data */
-        s->overflow.old_below = s->id_next;
+    const bool first_goes = block_use_evicts_unloaded(s, 0);
+    if (block_policy_end_round(&s->policy) && first_goes)
+        s->cohorts.all[0].bytes = 0;
+}
+
+static void add_if_in_use(struct block_store *s, const struct block *b, void *sum)
+{
+    *(uint64_t *)sum += b->heat.used_s + IN_USE_S > s->policy.now_s ? block_evictable_bytes(b, b->present) : 0;
+}
+
+uint64_t block_store_bytes_in_use(struct block_store *s)
+{
+    uint64_t sum = 0;
+    pthread_mutex_lock(&s->lock);
+    visit_blocks(s, add_if_in_use, &sum);
+    for (const struct block_cohort *k = s->cohorts.all; k < s->cohorts.all + s->cohorts.count; k++)
+        sum += k->used_s + IN_USE_S > s->policy.now_s ? k->bytes : 0;
+    pthread_mutex_unlock(&s->lock);
+    return sum;
 }
 
 /* ---- for moves between stores ---- */
@@ -257,7 +254,7 @@ void block_store_set_heat(struct block_store *s, uint64_t inode, uint32_t index,
     if (b && !b->loading && how == BLOCK_HEAT_COOLER)
         block_heat_cool(&b->heat, b->present);
     else if (b && !b->loading)
-        b->heat = (struct block_heat){.low = b->present, .high = b->present};
+        b->heat.low = b->heat.high = b->present;
     if (b && !b->loading)
         block_count_heat(s, b);
     pthread_mutex_unlock(&s->lock);
@@ -275,8 +272,8 @@ int block_store_usage(struct block_store *s, uint64_t inode, uint32_t index, str
     if (b->file && b->exists) {
         *ret = (struct block_usage){
             .bytes = b->packed ? (uint64_t)block_packed_bytes(b->length) : block_charge(b, b->present),
-            .used_s = b->used_s,
-            .warm = block_heat_cold(&b->heat, b->present) != b->present,
+            .used_s = b->heat.used_s,
+            .warm = (b->heat.high & b->present) != 0,
             .exported = !b->packed && (b->pinned || block_dirty(b) ? block_file_exported : block_file_out)(s, b->file),
             .writing = b->open || b->watched,
         };

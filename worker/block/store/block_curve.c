@@ -22,9 +22,10 @@ const uint8_t block_curve_quarters[BLOCK_CURVE_SIZES] = {1, 2, 4, 6, 8, 12, 16, 
 /* A sampled chunk. The eviction policy treats it as a block of one chunk. */
 struct chunk {
     struct block_sample id;
-    struct chunk_state {
-        uint32_t used_stamp, evicted_stamp;
-        bool low, high, was_evicted;
+    uint32_t used_s, due_s;
+    struct __attribute__((packed)) chunk_state {
+        uint64_t used;
+        bool low : 1, high : 1, was_evicted : 1;
     } states[BLOCK_CURVE_SIZES];
 };
 
@@ -37,11 +38,10 @@ struct place {
 
 /* A simulated cache of one size. */
 struct model {
-    uint64_t capacity, used, evicted;
+    uint64_t used;
     uint64_t taken; /* bytes that cannot be evicted */
     uint32_t hand;
-    struct block_cooling cooling;
-    struct block_loop loop;
+    struct block_policy policy;
 };
 
 struct block_curve {
@@ -62,45 +62,45 @@ static uint64_t weight_of(const struct block_curve *c, const struct chunk *k)
     return (uint64_t)k->id.bytes << c->shift;
 }
 
-static struct block_time time_of(const struct model *m)
-{
-    return block_time_of(m->evicted, m->capacity);
-}
-
 static struct block_ghost ghost_of(const struct chunk_state *s)
 {
-    return (struct block_ghost){.stamp = s->evicted_stamp, .used_stamp = s->used_stamp, .chunks = s->was_evicted};
+    return (struct block_ghost){.chunks = s->was_evicted, .used = s->used, .was_warm = s->high};
 }
 
-static struct block_heat heat_of(const struct chunk_state *s)
+static struct block_heat heat_of(const struct chunk *k, unsigned size)
 {
-    return (struct block_heat){s->low, s->high};
+    const struct chunk_state *s = &k->states[size];
+    return (struct block_heat){s->low, s->high, .visited = 1, .used = s->used, .used_s = k->used_s, .due_s = k->due_s};
 }
 
-static void set_heat(struct chunk_state *s, struct block_heat heat)
+static void plan(struct block_curve *c, unsigned size)
 {
-    s->low = heat.low & 1;
-    s->high = heat.high & 1;
+    struct block_policy *policy = &c->models[size].policy;
+    struct block_histogram histogram = {policy->now};
+    for (const struct place *p = c->places; p < c->places + c->count; p++) {
+        if (!(p->cached >> size & 1))
+            continue;
+        const struct block_heat heat = heat_of(&c->chunks[p->chunk], size);
+        const uint64_t bytes = weight_of(c, &c->chunks[p->chunk]);
+        block_histogram_add(&histogram, policy, &heat, heat.high ? 0 : bytes, heat.high ? bytes : 0);
+    }
+    block_policy_plan(policy, &histogram);
 }
 
 /* Simulate the eviction clock's visit to a cached chunk. Returns whether the chunk was evicted. */
 static bool try_evict(struct block_curve *c, unsigned size, struct place *p)
 {
     struct model *m = &c->models[size];
-    struct chunk_state *s = &c->chunks[p->chunk].states[size];
-    struct block_heat heat = heat_of(s);
-    const uint64_t bytes = weight_of(c, &c->chunks[p->chunk]);
-    if (!block_heat_cold(&heat, 1)) {
-        block_heat_pass(&heat, &m->cooling, &m->loop, time_of(m), s->used_stamp, 1, bytes);
-        set_heat(s, heat);
+    struct chunk *k = &c->chunks[p->chunk];
+    const struct block_heat heat = heat_of(k, size);
+    if (block_policy_wants_plan(&m->policy))
+        plan(c, size);
+    if (!block_policy_victims(&m->policy, &heat, 1))
         return false;
-    }
     p->cached &= (uint8_t) ~(1u << size);
-    m->used -= bytes;
-    m->evicted += bytes;
-    m->cooling.cold += bytes;
-    s->was_evicted = true;
-    s->evicted_stamp = time_of(m).stamp;
+    m->used -= weight_of(c, k);
+    block_policy_freed(&m->policy, weight_of(c, k));
+    k->states[size].was_evicted = true;
     return true;
 }
 
@@ -110,18 +110,18 @@ static bool try_evict(struct block_curve *c, unsigned size, struct place *p)
 static uint64_t slack_of(const struct model *m, const struct block_sample *s)
 {
     const bool is_packed = !s->index && !s->chunk && s->bytes <= BLOCK_PACKED_MAX;
-    return is_packed ? 3ull * block_segment_bytes_of(m->capacity) / 2 : 0;
+    return is_packed ? 3ull * block_segment_bytes_of(m->policy.capacity) / 2 : 0;
 }
 
 static void make_space(struct block_curve *c, unsigned size, uint64_t bytes)
 {
     struct model *m = &c->models[size];
-    const uint64_t low = block_loop_low_water(&m->loop, m->capacity);
-    if (m->taken + m->used + bytes <= block_loop_high_water(&m->loop, m->capacity))
+    const uint64_t low = block_policy_low_water(&m->policy, m->policy.capacity);
+    if (m->taken + m->used + bytes <= block_policy_high_water(&m->policy, m->policy.capacity))
         return;
     for (uint32_t rounds = 0; m->used && m->taken + m->used + bytes > low && rounds < BLOCK_ROUNDS_MAX;) {
         if (m->hand >= c->count) {
-            block_cooling_round(&m->cooling, &m->loop);
+            block_policy_end_round(&m->policy);
             m->hand = 0;
             rounds++;
         }
@@ -129,39 +129,33 @@ static void make_space(struct block_curve *c, unsigned size, uint64_t bytes)
         if (p->cached >> size & 1 && try_evict(c, size, p))
             rounds = 0;
     }
+    block_policy_rest(&m->policy);
 }
 
-static void warm_all(struct block_curve *c, unsigned size)
-{
-    for (const struct place *p = c->places; p < c->places + c->count; p++) {
-        struct chunk_state *s = &c->chunks[p->chunk].states[size];
-        struct block_heat heat = heat_of(s);
-        block_heat_make_warm(&heat, p->cached >> size & 1);
-        set_heat(s, heat);
-    }
-}
-
-/* Simulate a read of the chunk at one cache size. Returns whether the chunk was cached. */
+/* Simulate a read of the chunk at one cache size. Returns whether the chunk was cached. The last size updates the
+ * times by the wall clock, which all sizes share. */
 static bool read_chunk(struct block_curve *c, unsigned size, struct place *p)
 {
     struct model *m = &c->models[size];
-    struct chunk_state *s = &c->chunks[p->chunk].states[size];
-    struct block_heat heat = heat_of(s);
-    const uint64_t bytes = weight_of(c, &c->chunks[p->chunk]);
+    struct chunk *k = &c->chunks[p->chunk];
+    struct block_heat heat = heat_of(k, size);
+    const uint64_t bytes = weight_of(c, k);
     const bool hit = p->cached >> size & 1;
     if (!hit) {
-        const struct block_ghost ghost = ghost_of(s);
-        make_space(c, size, bytes + slack_of(m, &c->chunks[p->chunk].id));
-        if (m->taken + m->used + bytes > m->capacity)
+        const struct block_ghost ghost = ghost_of(&k->states[size]);
+        make_space(c, size, bytes + slack_of(m, &k->id));
+        if (m->taken + m->used + bytes > m->policy.capacity)
             return false;
-        if (block_heat_fill(&heat, &m->loop, time_of(m), &ghost, 1, bytes))
-            warm_all(c, size);
+        block_policy_fetch(&m->policy, &heat, 1, bytes, &ghost, 1);
         p->cached |= (uint8_t)(1u << size);
         m->used += bytes;
     }
-    block_heat_read(&heat, 1);
-    set_heat(s, heat);
-    s->used_stamp = time_of(m).stamp;
+    block_policy_read(&m->policy, &heat, 1, bytes);
+    k->states[size] = (struct chunk_state){heat.used, heat.low & 1, heat.high & 1};
+    if (size == BLOCK_CURVE_SIZES - 1) {
+        k->used_s = heat.used_s;
+        k->due_s = heat.due_s;
+    }
     return hit;
 }
 
@@ -176,7 +170,7 @@ static bool is_remembered(const struct block_curve *c, const struct place *p)
 {
     for (unsigned size = 0; !p->cached && size < BLOCK_CURVE_SIZES; size++) {
         const struct block_ghost ghost = ghost_of(&c->chunks[p->chunk].states[size]);
-        if (block_ghost_chunks(&ghost, time_of(&c->models[size]), BLOCK_LOOP_CAPACITIES))
+        if (block_policy_remembers(&c->models[size].policy, &ghost))
             return true;
     }
     return p->cached;
@@ -289,8 +283,9 @@ void block_curve_tick(struct block_curve *c, uint64_t capacity, uint64_t written
     const bool fades = now_ns >= c->fade_ns;
     for (unsigned size = 0; size < BLOCK_CURVE_SIZES; size++) {
         struct model *m = &c->models[size];
-        m->capacity = f->capacity / 4 * block_curve_quarters[size];
-        m->taken = block_segment_bytes_of(m->capacity) + written_bytes;
+        m->policy.capacity = f->capacity / 4 * block_curve_quarters[size];
+        m->policy.now_s = (uint32_t)(now_ns / NS_PER_S) + 1;
+        m->taken = block_segment_bytes_of(m->policy.capacity) + written_bytes;
         if (fades)
             fade(&f->missed_bytes[size]);
     }

@@ -93,8 +93,8 @@ int block_export(struct block_store *s, const struct block_read *rd, struct bloc
  * that space is under a quarter of the capacity. Lock held. */
 static bool crowds(const struct block_store *s, uint64_t cold_bytes, uint64_t evictable)
 {
-    const uint64_t kept = s->stats.warm_bytes + s->capacity - block_loop_low_water(&s->loop, s->capacity);
-    const uint64_t space = max(evictable - min(evictable, kept), s->capacity / 100 * BLOCK_COLD_PERCENT);
+    const uint64_t kept = s->stats.warm_bytes + s->capacity - block_policy_low_water(&s->policy, s->capacity);
+    const uint64_t space = max(evictable - min(evictable, kept), s->capacity / 10);
     return cold_bytes > space / 2 && cold_bytes + s->capacity / 4 > space;
 }
 

@@ -187,9 +187,10 @@ int block_store_maintain(struct block_store *s)
     if (r < 0)
         return block_store_index_error(s, r);
     pthread_mutex_lock(&s->lock);
-    s->now_s = (uint32_t)(clock_wall_ns() / NS_PER_S);
+    s->policy.now_s = (uint32_t)(clock_wall_ns() / NS_PER_S);
+    s->policy.capacity = min(s->capacity, max(s->usable, s->used));
     uint64_t aim = s->capacity - min(s->capacity - min(s->size, s->capacity), SHRINK_STEP);
-    const uint64_t high = block_loop_high_water(&s->loop, aim), low = block_loop_low_water(&s->loop, aim);
+    const uint64_t high = block_policy_high_water(&s->policy, aim), low = block_policy_low_water(&s->policy, aim);
     uint64_t taken = s->used + s->reserved + s->options.segment_bytes;
     uint64_t left = (uint64_t)max(s->left, (int64_t)0);
     pthread_mutex_unlock(&s->lock);

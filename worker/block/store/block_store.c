@@ -301,7 +301,9 @@ static struct block_store *make_store(const struct block_store_options *o)
     for (unsigned i = 0; i < BLOCK_ID_LISTS; i++)
         list_init(&s->by_id[i]);
     s->fills.reserve = block_reserve_space;
-    s->now_s = (uint32_t)(clock_wall_ns() / NS_PER_S);
+    s->policy = (struct block_policy){s->size, (uint32_t)(clock_wall_ns() / NS_PER_S),
+                                      .now = s->size}; /* so what was cached before is older than new data */
+    block_cohorts_init(&s->cohorts, 1, 0);
     list_init(&s->hot);
     list_init(&s->lru);
     list_init(&s->open_files);
@@ -335,6 +337,7 @@ static int try_open(const struct block_store_options *o, struct block_dir *dir, 
         r = s->failed;
     if (r == 0) {
         s->fs_file_bytes_max = block_io_file_bytes_max(s->mark_fd);
+        block_cohorts_init(&s->cohorts, max(s->id_next, UINT64_C(1)), s->used);
         s->is_open = true;
         block_index_wait_for_space(s->index, true);
         *dir = BLOCK_DIR_NONE;
@@ -446,9 +449,9 @@ void block_store_status(struct block_store *s, struct block_store_status *ret)
     ret->used_bytes = s->used;
     ret->reserved_bytes = s->reserved;
     ret->left_bytes = (uint64_t)max(s->left, (int64_t)0);
-    /* While programs loop over more data than fits (block_evict.h), eviction also spares unloaded blocks. */
-    if (block_loop_is_on(&s->loop))
-        ret->warm_bytes = s->used - min(s->used, ret->usable_bytes / 100 * BLOCK_LOOP_COLD_PERCENT);
+    /* While programs loop over more data than fits (block_evict.h), eviction takes only the newest data. */
+    if (block_policy_loops(&s->policy))
+        ret->warm_bytes = s->used - min(s->used, ret->usable_bytes / 32);
     ret->resident_blocks = s->block_count;
     ret->open_files = s->open_count;
     ret->memory_bytes = pool_bytes(&s->block_pool) + pool_bytes(&s->file_pool) +

@@ -47,6 +47,7 @@ int block_write_start(struct block_store *s, const struct block_key *key, uint64
             b->unsaved = true;
         }
         block_store_unsynced(s, b->file);
+        block_policy_write(&s->policy, &b->heat, n);
         b->recent = true;
         b->calm = 0;
         b->writers++;
