@@ -42,8 +42,7 @@ const char *cli_hint(struct cli *cli, int r)
 {
     char dir[PATH_MAX];
     if (r == -CV_NO_SPACE)
-        return "cv fs df shows how full it is: unsaved data stays until it is deleted; worker.dirs gives more "
-               "room";
+        return "cv fs df shows what holds the space; worker.dirs gives more";
     if (r == -CV_TLS_FAILED && auth_tls_last_failure() && strstr(auth_tls_last_failure(), "expired"))
         return "a certificate has expired: replace cluster.tls_cert on that host, or cluster.tls_ca here. Meanwhile "
                "root on a master's host can add --cluster unix:/run/curvine/master.sock";

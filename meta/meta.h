@@ -605,6 +605,12 @@ int meta_locks_woken(const struct meta *m, uint64_t session, uint64_t *seen, str
 /* Returns the number of the leader's last query about file locks to this session, or 0. */
 uint64_t meta_locks_question(const struct meta *m, uint64_t session);
 
+/* The space that the files in the trash take, with their replicas. It is 0 until a new leader has counted them. [R] */
+struct meta_trash_bytes {
+    uint64_t scratch, upload; /* in attachments without a store, and with one */
+};
+struct meta_trash_bytes meta_trash_bytes(const struct meta *m);
+
 /* Call this every second while leading. meta_next_inner() then expires the trash, and frees wanted_bytes from it. [W] */
 void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes);
 

@@ -112,6 +112,10 @@ struct trash_state {
     /* The bytes to free for a full cache, and the time before which no trash entry has blocks. */
     uint64_t wanted_bytes, blocks_from_ns;
     uint64_t space_until_ns; /* until this time, workers may still be deleting released blocks */
+    /* The number and the bytes of the entries with blocks that were removed before counted_ns. */
+    uint64_t counted_ns, entries;
+    struct meta_trash_bytes bytes;
+    bool counted, counts; /* there are no later entries; meta_next_inner() counts them now */
 };
 
 /* The state of keeping the number of names within its bound (op/meta_op_forget.c). */

@@ -11,6 +11,7 @@
 #include "base/uuid.h"
 #include "cli/cluster/open_ports.h"
 #include "wire/access.h"
+#include "wire/space.h"
 
 #define SCREEN_LINES 23 /* a terminal has 24 lines, and the prompt takes the last */
 #define NODES_LEAST  4  /* unhealthy nodes that are shown even when the screen is full */
@@ -152,8 +153,10 @@ struct cluster_space cluster_space_of(const struct cluster_survey *l)
             continue;
         sum.uncounted += !cluster_worker_counted(&n);
         sum.unsaved += cluster_worker_counted(&n) ? n.dirty : 0;
-        if (text_equal(n.state, TEXT("down")) || text_equal(n.state, TEXT("out")))
+        if (text_equal(n.state, TEXT("down")) || text_equal(n.state, TEXT("out"))) {
+            sum.unsaved_down |= n.dirty > 0;
             continue;
+        }
         sum.capacity += n.capacity;
         sum.used += n.used;
     }
@@ -172,7 +175,14 @@ static void print_data(struct screen *s, const struct msg_cluster_status_respons
     format_size(space.used, used, sizeof(used));
     format_size(space.capacity, capacity, sizeof(capacity));
     format_size(space.unsaved, unsaved, sizeof(unsaved));
-    if (!space.uncounted)
+    const struct rec_space *parts = &s->survey->view.leader->response.space;
+    char held[SPACE_TEXT_SIZE], cached[24], empty[24];
+    /* The parts leave out the workers that are down, and their unsaved data matters most. */
+    if (!space.uncounted && parts->known && !space.unsaved_down)
+        line(s, "space:", PLAIN, "%s: %s cached, %s, %s free", capacity,
+             format_size(parts->cached, cached, sizeof(cached)), space_held_text(parts, held),
+             format_size(parts->free, empty, sizeof(empty)));
+    else if (!space.uncounted)
         line(s, "space:", PLAIN, "%s of %s used, %s unsaved (in no bucket)", used, capacity, unsaved);
     else
         line(s, "space:", YELLOW, "unsaved: %s%s; %" PRIu32 " of %" PRIu32 " workers have not reported",

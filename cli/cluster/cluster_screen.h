@@ -8,6 +8,7 @@
 struct cluster_space {
     uint64_t capacity, used, unsaved;
     bool known;         /* a leader has reported the numbers */
+    bool unsaved_down;  /* a worker that is down has unsaved data */
     uint32_t uncounted; /* how many workers' unsaved bytes are unknown */
 };
 struct cluster_space cluster_space_of(const struct cluster_survey *l);

@@ -8,6 +8,7 @@
 #include "base/uuid.h"
 #include "cli/cluster/cluster_screen.h"
 #include "cli/cluster/open_ports.h"
+#include "cli/rpc/volumes.h"
 
 static int status_of(const struct cluster_survey *l)
 {
@@ -73,6 +74,7 @@ static struct out *status_record(struct cluster_survey *l, const struct msg_clus
         {"capacity", OUT_SIZE},
         {"used", OUT_SIZE},
         {"unsaved", OUT_SIZE},
+        SPACE_COLUMNS,
         {"last_backup", OUT_TIME},
         {"last_drill", OUT_TIME},
     };
@@ -102,6 +104,7 @@ static struct out *status_record(struct cluster_survey *l, const struct msg_clus
     out_number_if(o, space.known, space.capacity);
     out_number_if(o, space.known, space.used);
     out_number_if(o, space.known && !space.uncounted, space.unsaved);
+    volumes_out_space(o, space.known ? &l->view.leader->response.space : &(struct rec_space){0}, true);
     struct rec_node_info backup = {0}, drill = {0};
     (void)cluster_survey_find(l, "backup", 0, &backup);
     out_number_if(o, backup.started_ns, backup.started_ns);

@@ -33,18 +33,25 @@ static struct space space_of(const struct rec_worker *w)
     return (struct space){w->capacity, w->used, w->dirty, volumes_free_space(w), w->uncounted, w->draining || !w->up};
 }
 
-static void add_space(struct out *o, const char *name, const char *state, const struct space *s)
+static void add_percent(struct out *o, bool known, uint64_t part, uint64_t whole)
 {
     char percent[16];
-    uint64_t writable = s->closed ? s->capacity : s->only_here + s->free;
+    snprintf(percent, sizeof(percent), "%.0f%%", whole ? (double)part * 100 / (double)whole : 0);
+    out_text(o, known ? percent : NULL);
+}
+
+static void add_space(struct out *o, const char *name, const char *state, const struct space *s,
+                      const struct rec_space *parts, bool knows_trash)
+{
     out_text(o, name);
     out_text(o, state);
     out_number(o, s->capacity);
+    volumes_out_space(o, parts, knows_trash);
+    add_percent(o, true, s->used, s->capacity);
     out_number(o, s->used);
     out_number_if(o, !s->uncounted, s->only_here);
     out_number(o, s->free);
-    snprintf(percent, sizeof(percent), "%.0f%%", writable ? (double)s->only_here * 100 / (double)writable : 0);
-    out_text(o, s->uncounted ? NULL : percent);
+    add_percent(o, !s->uncounted, s->only_here, s->closed ? s->capacity : s->only_here + s->free);
 }
 
 int cmd_fs_df(struct cli *cli, int argc, char **argv)
@@ -53,10 +60,12 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
         {"worker", OUT_TEXT},
         {"state", OUT_TEXT},
         {"capacity", OUT_SIZE},
-        {"used", OUT_SIZE},
-        {"only_here", OUT_SIZE, .heading = "unsaved"},
-        {"free", OUT_SIZE},
-        {"full", OUT_TEXT},
+        SPACE_COLUMNS,
+        {"used_percent", OUT_TEXT, .heading = "full"},
+        {"used", OUT_SIZE, .wide = true},
+        {"only_here", OUT_SIZE, .wide = true, .heading = "written"},
+        {"free", OUT_SIZE, .wide = true, .heading = "writable"},
+        {"full", OUT_TEXT, .wide = true, .heading = "written%"},
         {"address", OUT_TEXT},
         {"host", OUT_TEXT, .wide = true},
     };
@@ -77,7 +86,13 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
         char id[32];
         snprintf(id, sizeof(id), "%016llx", (unsigned long long)w->worker);
         const struct space s = space_of(w);
-        add_space(o, id, !w->up ? "down" : w->draining ? "draining" : w->in ? "up" : "up, out", &s);
+        const bool is_alone = map.count == 1 && w->up; /* the leader knows only the trash of all workers together */
+        add_space(o, id,
+                  !w->up        ? "down"
+                  : w->draining ? "draining"
+                  : w->in       ? "up"
+                                : "up, out",
+                  &s, is_alone ? &map.response.space : &w->space, is_alone || !map.response.space.trash);
         out_text_of(o, w->address);
         out_text_of(o, w->host);
         all.only_here += s.only_here;
@@ -88,10 +103,12 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
         all.used += s.used;
         all.free += s.free;
     }
-    add_space(o, "all", NULL, &all);
+    add_space(o, "all", NULL, &all, &map.response.space, true);
     out_text(o, NULL);
     out_text(o, NULL);
     status = cli_print(cli, o);
+    if (status == CLI_OK && cli->form < OUT_AS_JSON && map.count > 1 && map.response.space.trash)
+        cli_say(cli, "in the row of a worker, UPLOAD and SCRATCH include its part of the trash\n");
     if (status == CLI_OK && cli->form < OUT_AS_JSON && map.count > 1)
         cli_say_replicas(cli, cv);
     return status;

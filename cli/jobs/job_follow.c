@@ -12,6 +12,7 @@
 #include "client/rpc/client_query.h"
 #include "conf/json.h"
 #include "job/job_drive.h"
+#include "wire/space.h"
 
 #define WAKE_MS      300 /* the timeout for waking a worker, which otherwise finds the job after its next heartbeat */
 #define POLL_MIN_MS  10u
@@ -27,6 +28,7 @@ struct follower {
     bool owner;          /* Ctrl-C cancels the job */
     uint32_t notes;      /* how many of the job's notes were shown */
     uint8_t state, pass; /* the state and pass that were shown last */
+    bool lacks_space;    /* a file has found no space */
     char leaves[100];
 };
 
@@ -133,6 +135,7 @@ static void show_note(void *arg, const struct rec_job_note *note)
     struct follower *f = arg;
     char *path cleanup(freep) = strndup(note->path.p, note->path.n),
                *text cleanup(freep) = strndup(note->text.p, note->text.n);
+    f->lacks_space |= note->error == CV_NO_SPACE;
     if (path && text && note->error)
         progress_fail(&f->progress, -(int)note->error, path, text);
     else if (path && text && f->record->job.flags & JOB_DRY_RUN)
@@ -180,6 +183,20 @@ static void remark_on_load(struct progress *p, const struct rec_job *job, uint64
     else if (job->missing)
         progress_note(p, "%llu of the files have left the cache again; cv pin keeps files there",
                       (unsigned long long)job->missing);
+}
+
+/* Says what holds the space that a load or a pin has lacked. The cached and free bytes are left out, since the workers
+ * have not reported the job's own data yet. */
+static void remark_on_space(struct progress *p, struct curvine *cv)
+{
+    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    const struct rec_space *s = &map.response.space;
+    char text[SPACE_TEXT_SIZE], capacity[24];
+    if (cluster_map_get(cv, &map) < 0 || !s->known)
+        return;
+    progress_note(p, "the cache of %s holds %s", format_size(space_capacity(s), capacity, sizeof(capacity)),
+                  space_held_text(s, text));
+    progress_note(p, "%s", space_advice(s, text) ?: "the rest is cached data: load less, or add space");
 }
 
 static void remark_on_copy(struct progress *p, const struct rec_job *job)
@@ -275,6 +292,8 @@ static int follower_end(struct follower *f, int r, uint64_t space)
     if (job->error && !no_worker)
         show_note(f, &(struct rec_job_note){job->error, job->title, job->reason});
     remark(&f->progress, job, space);
+    if ((job->kind == JOB_LOAD || job->kind == JOB_PIN) && (job->state == JOB_PARTIAL || f->lacks_space))
+        remark_on_space(&f->progress, f->cv);
     if (job->id && !job_has_ended(job) && job->state != JOB_CANCELLING)
         say(f, "goes on without this command", "watch");
     else if (job->state == JOB_CANCELLING && job->uploads.count)

@@ -36,6 +36,16 @@ uint64_t volumes_free_space(const struct rec_worker *w)
     return min(w->free_space, most - min(most, w->dirty));
 }
 
+void volumes_out_space(struct out *o, const struct rec_space *s, bool knows_trash)
+{
+    out_number_if(o, s->known, s->cached);
+    out_number_if(o, s->known, s->pinned);
+    out_number_if(o, s->known, s->upload);
+    out_number_if(o, s->known, s->scratch);
+    out_number_if(o, s->known && knows_trash, s->trash);
+    out_number_if(o, s->known, s->free);
+}
+
 static void add_row(struct out *o, const struct rec_worker *w, const struct rec_volume *v)
 {
     bool works = v->path.n && !text_equal(v->state, TEXT(VOLUME_STATE_FAILED));

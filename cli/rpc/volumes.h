@@ -17,6 +17,15 @@ int volumes_show(struct cli *cli, struct curvine *cv, const struct cluster_map *
  * `enough`. *ret_all says whether every queried worker that is up has responded. */
 unsigned volumes_tiers(struct curvine *cv, const struct cluster_map *map, unsigned enough, bool *ret_all);
 
+/* The columns of the parts of a capacity. In JSON, `free` is a released name for the space that writers may take. */
+// clang-format off
+#define SPACE_COLUMNS \
+    {"cached", OUT_SIZE}, {"pinned", OUT_SIZE}, {"upload", OUT_SIZE}, {"scratch", OUT_SIZE}, {"trash", OUT_SIZE}, \
+    {"empty", OUT_SIZE, .heading = "free"}
+// clang-format on
+/* Adds the cells of SPACE_COLUMNS. Without knows_trash, that cell stays empty. */
+void volumes_out_space(struct out *o, const struct rec_space *s, bool knows_trash);
+
 /* Returns the part of a worker's capacity that is empty or can be evicted. It differs from w->free_space, which
  * includes the reserve that written data may take. */
 uint64_t volumes_free_space(const struct rec_worker *w);

@@ -107,6 +107,18 @@ static void draw_space(struct pen p, struct row cluster, int width)
     add_figure(&p, "  leader RSS ", cluster, F_memory, "");
 }
 
+/* Draws the parts of the capacity. Returns false if the leader does not know them. */
+static bool draw_parts(struct pen p, struct row cluster)
+{
+    add_figure(&p, " cached ", cluster, F_cached, "");
+    add_figure(&p, "  pinned ", cluster, F_pinned, "");
+    add_figure(&p, "  upload ", cluster, F_to_upload, "");
+    add_figure(&p, "  scratch ", cluster, F_scratch, "");
+    add_figure(&p, "  trash ", cluster, F_trash, "");
+    add_figure(&p, "  free ", cluster, F_free, "");
+    return p.x > 0;
+}
+
 static void draw_load(const struct top_ui *ui, struct canvas *c, struct row cluster)
 {
     int half = min(c->width / 2 - 2, HALF_MAX), graph = max(half - HALF_WORDS, GRAPH_MIN);
@@ -119,7 +131,8 @@ static void draw_load(const struct top_ui *ui, struct canvas *c, struct row clus
     add_figure(&p, "  p50 ", cluster, F_p50, "");
     p = (struct pen){c, 2, 0, half};
     add_trend(ui, &p, F_write, STYLE_MAGENTA, graph);
-    add_figure(&p, "  unsaved ", cluster, F_dirty, "");
+    struct cell upload;
+    add_figure(&p, "  unsaved ", cluster, row_find(cluster, F_to_upload, &upload) ? F_to_upload : F_dirty, "");
     add_figure(&p, " for ", cluster, F_oldest, "");
     p = pen_at(c, 2, half);
     add_trend(ui, &p, F_fetch, STYLE_YELLOW, graph);
@@ -171,11 +184,13 @@ static bool draw_alarm(const struct top_ui *ui, struct pen p, struct row viewer,
 int top_header(const struct top_ui *ui, struct canvas *c, bool compact)
 {
     struct row viewer = row_first(top_frame(ui), ROW_VIEWER), cluster = row_first(top_frame(ui), ROW_CLUSTER);
-    int lines = compact || c->width < HALVES_FROM ? 2 : TOP_HEADER_LINES - 1;
+    int lines = compact || c->width < HALVES_FROM ? 2 : TOP_HEADER_LINES - 2;
     draw_title(ui, c, viewer, cluster);
     if (lines == 2)
         draw_short_load(pen_at(c, 1, 0), cluster);
     else
         draw_load(ui, c, cluster);
+    if (lines > 2)
+        lines += draw_parts(pen_at(c, lines, 0), cluster);
     return lines + draw_alarm(ui, pen_at(c, lines, 0), viewer, cluster);
 }

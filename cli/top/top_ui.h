@@ -72,7 +72,7 @@ void top_key(struct top_ui *ui, int key);
 /* Draws the whole screen. top_draw.c and the files below it do no I/O. */
 void top_draw(struct top_ui *ui, struct canvas *c);
 int top_header(const struct top_ui *ui, struct canvas *c, bool compact); /* returns its number of lines */
-#define TOP_HEADER_LINES 5
+#define TOP_HEADER_LINES 6
 /* Draws a page. Returns how many of its lines are below the screen. */
 int top_page(struct top_ui *ui, struct canvas *c, int top, int bottom);
 

@@ -7,6 +7,7 @@
 
 #include "master/apply/master_applier_internal.h"
 #include "rpc/rpc_hello.h"
+#include "wire/space.h"
 
 #define OLD_DAEMONS_GONE_MS 3000 /* a daemon that searches for its leader connects about once a second */
 
@@ -187,8 +188,8 @@ static bool check_session(void *arg, uint64_t session, const struct meta_session
     return s->expired_count < APPLIER_EXPIRE_MAX;
 }
 
-/* Tells the namespace how much space to free by purging the trash: enough that writers need not wait, and enough for
- * missing replicas. Replicas count only if disks are full, because no purge helps while a worker is down. */
+/* Tells the namespace how much space to free by purging the trash: enough that writers need not wait, that workers
+ * evict no data in use, and enough for missing replicas. Replicas count only if disks are full, because no purge helps while a worker is down. */
 static void trash_tick(struct master_applier *s, uint64_t now)
 {
     enum { FREE_SHARE = 10 };
@@ -197,15 +198,19 @@ static void trash_tick(struct master_applier *s, uint64_t now)
         master_workers_get_stats(s->o.workers, now, &w);
     uint64_t wanted = w.awaited_bytes ? 0 : w.disk_capacity / FREE_SHARE;
     uint64_t for_repair = w.disks_full ? s->core->repair_wants_bytes : 0;
+    uint64_t for_cache = min(w.wanted_bytes, space_trash_excess(&w.space));
     master_core_write_lock(s->core);
+    const struct meta_trash_bytes trash = meta_trash_bytes(s->core->meta);
     meta_set_clock(s->core->meta, master_clock_state(&s->core->clock, now));
     meta_catalog_tick(s->core->meta, master_clock_steady_ns(&s->core->clock));
     meta_forget_tick(s->core->meta, now, s->core->names_max, s->options->forget_after_ms * NS_PER_MS);
     meta_trash_tick(s->core->meta, master_clock_steady_ns(&s->core->clock),
-                    max(wanted - min(wanted, w.disk_free_space), for_repair));
+                    max(wanted - min(wanted, w.disk_free_space), max(for_repair, for_cache)));
     if (now > s->core->led_since_ns + 2 * s->options->lease_ms * NS_PER_MS)
         meta_trash_stop_waiting(s->core->meta);
     master_core_unlock(s->core);
+    if (s->o.workers)
+        master_workers_set_trash(s->o.workers, trash.scratch, trash.upload);
 }
 
 void applier_inner_tick(struct master_applier *s)

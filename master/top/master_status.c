@@ -20,6 +20,7 @@
 #include "master/writeback/master_writeback.h"
 #include "meta/meta_record.h"
 #include "wire/clock_skew.h"
+#include "wire/space.h"
 
 static const char *ack_name(enum ack_mode mode)
 {
@@ -151,7 +152,7 @@ static struct silent find_silent(const struct master_status *s, struct buf *list
     return silent;
 }
 
-/* Adds a problem for each attachment whose unsaved data fills workers. */
+/* Adds a problem for each attachment whose unsaved data fills workers, or one for the trash if that is larger. */
 static uint32_t add_filling_attachments(const struct master_status *s, struct buf *list)
 {
     struct buf texts cleanup(buf_fini) = {0}, words cleanup(buf_fini) = {0};
@@ -161,6 +162,12 @@ static uint32_t add_filling_attachments(const struct master_status *s, struct bu
     master_workers_get_stats(s->workers, clock_ns(), &workers);
     if (!workers.symptoms.nearly_full)
         return 0;
+    char advice[SPACE_TEXT_SIZE];
+    if (workers.space.trash > max(workers.space.scratch, workers.space.upload) && space_advice(&workers.space, advice))
+        return add_node(list, &(struct rec_node_info){.role = TEXT("problem"),
+                                                      .state = TEXT("WORKER_NEARLY_FULL"),
+                                                      .address = TEXT("trash"),
+                                                      .detail = text_of(advice)});
     master_core_read_lock(s->core);
     const int r = master_attachments_all(s->core, &texts, &all);
     master_core_unlock(s->core);
@@ -252,6 +259,8 @@ void master_status_fill_response(void *arg, struct msg_cluster_status_response *
     struct meta_stats meta;
     master_applier_get_status(s->applier, &applier);
     read_stats(s, &meta);
+    struct master_workers_stats workers;
+    master_workers_get_stats(s->workers, clock_ns(), &workers);
     uint32_t nodes = add_nodes(s, &applier, texts);
     nodes += find_silent(s, texts).named;
     nodes += add_failing_reads(s, texts);
@@ -276,6 +285,7 @@ void master_status_fill_response(void *arg, struct msg_cluster_status_response *
         .feature_level = meta.level,
         .feature_level_max = meta.level_max,
         .wall_ns = master_clock_wall_ns(&s->core->clock),
+        .space = workers.space,
     };
 }
 

@@ -57,6 +57,14 @@ static void write_size(const struct master_status *s, struct rows *w)
     rows_number(w, F_capacity, space.usable);
     rows_number(w, F_used, space.used);
     rows_number(w, F_full, field_share(space.used, space.usable));
+    if (!space.space.known)
+        return;
+    rows_number(w, F_cached, space.space.cached);
+    rows_number(w, F_pinned, space.space.pinned);
+    rows_number(w, F_to_upload, space.space.upload);
+    rows_number(w, F_scratch, space.space.scratch);
+    rows_number(w, F_trash, space.space.trash);
+    rows_number(w, F_free, space.space.free);
 }
 
 static void write_cluster(struct top *t, uint64_t now_ns, struct rows *w)

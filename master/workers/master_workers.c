@@ -515,6 +515,8 @@ static int heartbeat_one(struct worker *k, struct master_workers *w, const struc
     k->counted = !m->counting;
     k->dirty = m->counting ? k->dirty : m->dirty_bytes;
     k->fullest = m->fullest;
+    k->space = m->space;
+    k->wanted_bytes = m->wanted_bytes;
     k->damaged_chunks = m->damaged_chunks;
     k->lost_blocks = m->lost_blocks;
     master_symptoms_receive(&k->symptoms, m, now_ns, w->clock ? master_clock_wall_ns(w->clock) : clock_wall_ns());

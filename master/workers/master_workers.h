@@ -164,6 +164,9 @@ uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct 
 /* Counts the workers that are nearly full, and have more unsaved data of this attachment than of any other. */
 uint32_t master_workers_filled_by(struct master_workers *w, uint32_t attachment, uint64_t now_ns);
 
+/* Says how many bytes of the workers' scratch space, and of their data that waits for upload, are in the trash. */
+void master_workers_set_trash(struct master_workers *w, uint64_t scratch, uint64_t upload);
+
 struct master_workers_stats {
     uint32_t up, down, out;                  /* workers that are out count neither as up nor as down */
     uint32_t down_on_purpose;                /* workers that are down and in maintenance */
@@ -172,6 +175,8 @@ struct master_workers_stats {
     uint64_t usable;                         /* the capacity that users see */
     uint64_t free_space;                     /* bytes that can still be written */
     uint64_t disk_capacity, disk_free_space; /* without the memory tiers of workers that have disks */
+    struct rec_space space;                  /* the parts of `usable` */
+    uint64_t wanted_bytes;                   /* the space that workers need soon, to evict no data in use */
     uint32_t disks_full;                     /* workers whose disks have little space for written data */
     /* The approximate capacity of the workers that have yet to register with this leader, which the sums above lack. */
     uint64_t awaited_bytes;

@@ -17,6 +17,7 @@
 
 #include "master/workers/master_sweeps.h"
 #include "master/workers/master_workers.h"
+#include "wire/space.h"
 #include "wire/worker_map.h"
 
 #define WEIGHT_SHIFT 30 /* a worker's weight is its size in GiB */
@@ -49,6 +50,8 @@ struct worker {
     uint64_t usable;   /* the capacity that users see: without other data and the reserve */
     uint64_t writable; /* `usable`, plus the reserve that written data may take */
     uint64_t used, dirty, damaged_chunks, lost_blocks;
+    struct rec_space space; /* as in the last heartbeat */
+    uint64_t wanted_bytes;
     uint64_t disk_capacity, disk_dirty; /* without the memory tier, which takes written data only on request */
     struct master_symptoms symptoms;
     struct master_service service;
@@ -82,7 +85,8 @@ struct master_workers {
     struct master_sweeps sweeps;
     struct master_drops drops;
     uint64_t drops_lost;
-    _Atomic bool to_store; /* some workers' rows are not stored; any thread may read this */
+    uint64_t trash_scratch, trash_upload; /* from master_workers_set_trash() */
+    _Atomic bool to_store;                /* some workers' rows are not stored; any thread may read this */
 };
 
 /* Returns the space that writers may still use. Only unsaved data takes space from writers, because the worker can
@@ -103,6 +107,14 @@ static inline uint64_t worker_disk_free_space(const struct worker *k)
     uint64_t most = k->disk_capacity - k->disk_capacity / 16;
     return k->disk_capacity ? min(worker_free_space(k), most - min(most, k->disk_dirty)) : worker_free_space(k);
 }
+
+static inline struct rec_space worker_space(const struct worker *k)
+{
+    return space_complete(k->space, k->usable, k->used);
+}
+
+/* Returns the space of all workers that are up. */
+struct rec_space workers_space(const struct master_workers *w);
 
 static inline bool worker_is_awaited(const struct worker *k)
 {

@@ -30,6 +30,7 @@ static int append_worker(struct buf *texts, const struct worker *k)
         .draining = k->draining,
         .uncounted = !k->counted,
         .avoid = avoid_of(k),
+        .space = worker_space(k),
     };
     return rec_worker_append(texts, &row);
 }
@@ -67,6 +68,8 @@ static int fill_map(struct master_workers *w, struct text digests, struct msg_wo
     uint32_t n = 0;
     int r = 0;
     ret->omitted = compare_digests(w, digests);
+    if (!digests.n)
+        ret->space = workers_space(w);
     for (uint32_t i = 0; r == 0 && ret->omitted != UINT64_MAX && i < w->count; i++) {
         if (ret->omitted >> worker_map_part(w->list[i]->id) & 1)
             continue;

@@ -148,11 +148,34 @@ uint32_t master_workers_nodes(struct master_workers *w, uint64_t now_ns, struct 
     return n;
 }
 
+void master_workers_set_trash(struct master_workers *w, uint64_t scratch, uint64_t upload)
+{
+    pthread_mutex_lock(&w->lock);
+    w->trash_scratch = scratch;
+    w->trash_upload = upload;
+    pthread_mutex_unlock(&w->lock);
+}
+
+struct rec_space workers_space(const struct master_workers *w)
+{
+    struct rec_space sum = {.known = true};
+    for (uint32_t i = 0; i < w->count; i++) {
+        const struct rec_space one = worker_space(w->list[i]);
+        if (w->list[i]->up)
+            space_add(&sum, &one);
+    }
+    const uint64_t scratch = min(w->trash_scratch, sum.scratch), upload = min(w->trash_upload, sum.upload);
+    sum.scratch -= scratch;
+    sum.upload -= upload;
+    sum.trash = scratch + upload;
+    return sum;
+}
+
 void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct master_workers_stats *ret)
 {
     pthread_mutex_lock(&w->lock);
     workers_refresh(w, now_ns);
-    *ret = (struct master_workers_stats){0};
+    *ret = (struct master_workers_stats){.space = workers_space(w)};
     for (uint32_t i = 0; i < w->count; i++) {
         struct worker *k = w->list[i];
         w->drops_lost += master_drops_skip_lost(&w->drops, &k->drops);
@@ -175,6 +198,7 @@ void master_workers_get_stats(struct master_workers *w, uint64_t now_ns, struct 
         ret->usable += k->usable;
         ret->used += k->used;
         ret->dirty += k->dirty;
+        ret->wanted_bytes += k->wanted_bytes;
         ret->free_space += worker_free_space_within(k, k->writable);
         ret->disk_capacity += k->disk_capacity ?: k->capacity;
         ret->disk_free_space += worker_disk_free_space(k);

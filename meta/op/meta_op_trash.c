@@ -237,7 +237,7 @@ static int page_release(struct run *u, const struct page *p, uint64_t *bytes, ui
         if (r == 0 && !kept && (!bytes || i.flags & INODE_HAS_EXTENTS || handle_any(&u->m->sessions, i.id)))
             r = release(u, e, &i);
         if (r == 0 && !kept && bytes && i.flags & INODE_HAS_EXTENTS)
-            *bytes -= min(*bytes, content_allocated(&i));
+            *bytes -= min(*bytes, trash_bytes_of(u, &i));
         if (r == 0)
             *from_ns = e->removed_ns + 1;
     }
@@ -329,7 +329,28 @@ static int expire(struct run *u)
     return page_release(u, &p, NULL, &t->from_ns);
 }
 
+/* Adds one page of entries with blocks to the sums of the trash. */
+static int count(struct run *u)
+{
+    struct trash_state *t = &u->m->trash;
+    struct page p;
+    struct meta_inode i;
+    int r = page_read(u, TRASH_WITH_BLOCKS, t->counted_ns, false, &p) ?: page_read_inodes(u, &p);
+    if (r < 0 || u->dry)
+        return r;
+    for (const struct entry *e = p.entries; e < p.entries + p.count; e++) {
+        r = entry_inode(u, e, &i);
+        if (r < 0 && r != -ENOENT)
+            return r;
+        trash_count(u, r == 0 ? &i : &(struct meta_inode){.trashed_ns = e->removed_ns});
+    }
+    t->counted = !p.count;
+    t->counts = !t->counted;
+    return 0;
+}
+
 int inner_trash(struct run *u)
 {
-    return u->m->trash.wanted_bytes ? make_space(u) : u->m->trash.attachment ? expire(u) : 0;
+    const struct trash_state *t = &u->m->trash;
+    return t->wanted_bytes ? make_space(u) : t->counts ? count(u) : t->attachment ? expire(u) : 0;
 }

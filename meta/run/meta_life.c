@@ -290,7 +290,7 @@ static bool next_purge(struct meta *m, struct meta_request *q)
     }
     bool walks = (m->purge_allowed || m->space_first) && m->purge_scan,
          expires = m->purge_allowed && m->trash.attachment;
-    if (!walks && !expires && !m->trash.wanted_bytes)
+    if (!walks && !expires && !m->trash.wanted_bytes && !m->trash.counts)
         return false;
     meta_request_inner(q, walks ? META_OP_purge : META_OP_trash, 0);
     return true;

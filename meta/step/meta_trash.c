@@ -2,6 +2,7 @@
 /* Moves inodes into the trash and out of it, and schedules their expiry (meta_trash.h). */
 #include "meta/step/meta_trash.h"
 
+#include "meta/meta_replica.h"
 #include "meta/step/meta_quota.h"
 #include "meta/step/meta_step.h"
 #include "meta/writeback/writeback.h"
@@ -55,6 +56,7 @@ static void put_entry(struct run *u, struct meta_inode *i, const struct meta_tra
     put_row(u, META_TABLE_trash, trash_key(i->attachment, i->trashed_ns, key), encoded);
     if (row->has_blocks)
         put_row(u, META_TABLE_trash, trash_key(TRASH_WITH_BLOCKS, i->trashed_ns, key), encoded);
+    u->m->trash.counted &= !row->has_blocks;
     quota_await_close(u, i);
     trash_expect(u, i->attachment, i->trashed_ns);
 }
@@ -83,12 +85,48 @@ void trash_keep_conflicted(struct run *u, struct meta_inode *i, uint64_t parent,
     put_entry(u, i, &(struct meta_trash_row){.inode = i->id, .parent = parent, .removed_by = i->uid, .name = name});
 }
 
+uint64_t trash_bytes_of(const struct run *u, const struct meta_inode *i)
+{
+    return i->flags & INODE_HAS_EXTENTS ? content_allocated(i) * replicas_possible(u->m, i) : 0;
+}
+
+static uint64_t *sum_of(struct run *u, const struct meta_inode *i)
+{
+    return writeback_is_on(u, i->attachment) ? &u->m->trash.bytes.upload : &u->m->trash.bytes.scratch;
+}
+
+void trash_count(struct run *u, const struct meta_inode *i)
+{
+    assert(i->trashed_ns >= u->m->trash.counted_ns);
+    u->m->trash.counted_ns = i->trashed_ns + 1;
+    u->m->trash.entries++;
+    *sum_of(u, i) += trash_bytes_of(u, i);
+}
+
+/* An open file may have changed since it was counted. That error ends when the trash is empty. */
+static void uncount(struct run *u, const struct meta_inode *i)
+{
+    struct trash_state *t = &u->m->trash;
+    uint64_t *sum = sum_of(u, i);
+    *sum -= min(*sum, trash_bytes_of(u, i));
+    t->entries -= t->entries > 0;
+    if (!t->entries)
+        t->bytes = (struct meta_trash_bytes){0};
+}
+
+struct meta_trash_bytes meta_trash_bytes(const struct meta *m)
+{
+    return m->trash.bytes;
+}
+
 void trash_take_out(struct run *u, struct meta_inode *i, bool has_blocks)
 {
     uint8_t key[TRASH_KEY_BYTES];
     put_no_row(u, META_TABLE_trash, trash_key(i->attachment, i->trashed_ns, key));
     if (has_blocks)
         put_no_row(u, META_TABLE_trash, trash_key(TRASH_WITH_BLOCKS, i->trashed_ns, key));
+    if (has_blocks && i->trashed_ns < u->m->trash.counted_ns)
+        uncount(u, i);
     i->trashed_ns = 0;
 }
 
@@ -109,6 +147,7 @@ void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes)
 {
     struct trash_state *t = &m->trash;
     t->now_ns = max(wall_ns, m->time_ns);
+    t->counts = !t->counted;
     /* Ignore new demands for space until space_until_ns, since the workers' figures lag behind the space that was
      * freed. */
     if (t->now_ns > t->space_until_ns)

@@ -36,6 +36,11 @@ int trash_drop_link(struct run *u, struct meta_inode *i, uint64_t parent, struct
 /* Like trash_drop_link(), for a file that has lost a write conflict. */
 void trash_keep_conflicted(struct run *u, struct meta_inode *i, uint64_t parent, struct text name);
 
+/* Returns the space that a file of the trash takes on the workers. */
+uint64_t trash_bytes_of(const struct run *u, const struct meta_inode *i);
+/* Add an entry with blocks to meta_trash_bytes(). Entries must come in the order of their removal. */
+void trash_count(struct run *u, const struct meta_inode *i);
+
 /* Take an inode out of the trash. The caller puts its row. */
 void trash_take_out(struct run *u, struct meta_inode *i, bool has_blocks);
 

@@ -220,7 +220,8 @@ static int fill_with_retries(struct job_pass *p, const struct part *part, const 
          * for one of them, while `filled` would count them for each. */
         *fetched += part->worker ? a.missed : a.filled;
         moved_ms = r == -CV_STORE_WORKS ? clock_ms() : moved_ms;
-        if (r == -CV_STORE_WORKS || (is_passing(r) && ++failures < TRIES))
+        if (r == -CV_STORE_WORKS || (is_passing(r) && ++failures < TRIES) ||
+            (r == -CV_NO_SPACE && clock_ms() < moved_ms + job_deadline_ms(p->cv) && job_workers_await_trash(p)))
             continue;
         if (r != -CV_DEADLINE || clock_ms() >= moved_ms + job_deadline_ms(p->cv) || job_run_wait(p->run, AGAIN_MS))
             return r;
@@ -382,9 +383,23 @@ static bool is_deep(const struct job_pass *p)
     return p->began.job.kind == JOB_VERIFY && !(p->began.job.flags & JOB_QUICK);
 }
 
+/* Ends the check after a load. If files have left the cache and the trash makes room, another pass loads them again. */
+static int end_check(struct job_pass *p)
+{
+    struct job_run_view view;
+    const int r = job_run_drain(p->run);
+    job_run_view(p->run, &view, NULL);
+    if (r == 0 && view.settled.failed > p->began.job.now.failed && p->began.job.mends < TRIES &&
+        job_workers_await_trash(p))
+        p->next = JOB_PASS_MEND;
+    return r;
+}
+
 static int verify_walk(void *pass)
 {
-    return (is_deep(pass) ? job_digest_find_hubs(pass) : 0) ?: job_listed_walk(pass);
+    struct job_pass *p = pass;
+    const int r = (is_deep(p) ? job_digest_find_hubs(p) : 0) ?: job_listed_walk(p);
+    return r == 0 && p->began.job.pass == JOB_PASS_CHECK ? end_check(p) : r;
 }
 
 static int verify_part(void *pass, struct job_item *item, uint32_t number)

@@ -54,6 +54,8 @@ struct job_pass {
      * in either means that the cache may have lost blocks. */
     uint64_t members, evictions;
 
+    _Atomic bool trash_stays; /* job_workers_await_trash() has waited in vain */
+
     /* Only the walker uses these (job_pin.c). */
     bool pin_space_is_estimate; /* pin_space is a lower bound, which counts all pins as the job's subtree's */
     /* What remains of the estimated budget for pins (pin_space) after all copies of the files listed so far. When
@@ -171,6 +173,10 @@ struct job_cache_state {
     uint64_t subtree; /* the directory to which the job's key is confined, or 0 */
 };
 int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_state *ret);
+
+/* Call this if the job's data has found no space. The workers then make the leader purge a large trash. Waits for that,
+ * and returns whether the trash has shrunk. */
+bool job_workers_await_trash(struct job_pass *p);
 
 /* --- job_pin.c ------------------------------------------------------------------------------------------------------------------ */
 

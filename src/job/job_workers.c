@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "client/rpc/client_questions.h"
 #include "job/job_pass.h"
+#include "wire/space.h"
 
 #define MAP_MS       1000 /* a cluster map that is older than this is fetched again */
 #define AGAIN_MS     200
@@ -193,8 +194,30 @@ int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_stat
         sum.members += w->up && w->in ? hash_u64(w->worker + w->weight) : 0;
         sum.free_bytes += w->up && w->in ? w->capacity - min(w->capacity, w->dirty) : 0;
     }
+    sum.free_bytes += space_trash_excess(&p->map.response.space);
     pthread_mutex_unlock(&p->mutex);
     sum.members |= 1;
     *ret = sum;
     return 0;
+}
+
+static uint64_t trash_excess(struct job_pass *p)
+{
+    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    return cluster_map_get(p->cv, &map) == 0 ? space_trash_excess(&map.response.space) : 0;
+}
+
+bool job_workers_await_trash(struct job_pass *p)
+{
+    enum {
+        POLL_MS = 500,
+        WAIT_MS = 15000,
+        DELETE_MS = 3000 /* workers delete the blocks after their next heartbeat */
+    };
+    const uint64_t before = p->trash_stays ? 0 : trash_excess(p);
+    for (unsigned ms = 0; before && ms < WAIT_MS && !job_run_wait(p->run, POLL_MS); ms += POLL_MS)
+        if (trash_excess(p) < before)
+            return !job_run_wait(p->run, DELETE_MS);
+    p->trash_stays = true;
+    return false;
 }

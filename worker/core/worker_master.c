@@ -468,6 +468,7 @@ static void beat(struct worker_master *m)
     };
     if (m->o.describe)
         m->o.describe(m->o.arg, &h);
+    worker_volumes_describe_space(c->volumes, &h);
     h.counting = !worker_volumes_dirty(c->volumes, &h.dirty_bytes);
     m->own.done = on_beat;
     rpc_client_call(leader(m), &m->own, MSG_worker_heartbeat, msg_worker_heartbeat_desc(), &h,

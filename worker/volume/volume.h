@@ -84,6 +84,11 @@ struct volume {
     _Atomic uint64_t unsaved_bytes; /* the dirty bytes, without those of scratch space with --evict */
     _Atomic uint64_t fullest_bytes; /* the most unsaved bytes that one attachment has */
     _Atomic uint32_t fullest;
+    _Atomic uint64_t scratch_bytes, pinned_bytes; /* the dirty bytes that no store will get; the clean, pinned bytes */
+    _Atomic uint64_t expected_bytes;              /* the data that will be fetched or written soon */
+    /* The space that is left after that without evicting data in use; it may be negative. */
+    _Atomic int64_t headroom_bytes;
+    _Atomic bool has_used_data;          /* the volume has pinned data, or cached data in use */
     _Atomic uint64_t taken_bytes;        /* bytes written or allocated in this volume since the start */
     _Atomic uint64_t unevictable_offset; /* this plus taken_bytes estimates the bytes that cannot be evicted */
     _Atomic bool counted;                /* the maintenance has computed the byte counts above */

@@ -340,6 +340,27 @@ bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret)
     return known;
 }
 
+/* A worker that gets no data wants no space, so a large removal stays in the trash. */
+void worker_volumes_describe_space(struct worker_volumes *v, struct msg_worker_heartbeat *h)
+{
+    int64_t headroom = 0, expected = 0;
+    bool has_used_data = false;
+    h->space = (struct rec_space){.known = true};
+    volume_for_each (vol, v) {
+        if (!volume_in_service(vol))
+            continue;
+        h->space.known &= vol->counted;
+        const uint64_t dirty = vol->dirty_bytes, scratch = min(dirty, (uint64_t)vol->scratch_bytes);
+        h->space.scratch += scratch;
+        h->space.upload += dirty - scratch;
+        h->space.pinned += vol->pinned_bytes;
+        headroom += vol->headroom_bytes;
+        expected += (int64_t)vol->expected_bytes;
+        has_used_data |= vol->has_used_data;
+    }
+    h->wanted_bytes = has_used_data && headroom < 0 ? (uint64_t)min(-headroom, expected) : 0;
+}
+
 uint64_t worker_volumes_size(struct worker_volumes *v)
 {
     uint64_t bytes = 0;

@@ -16,7 +16,9 @@
 #include "base/thread.h"
 #include "worker/volume/volume.h"
 
-#define COUNT_PAGES 16 /* pages of 256 blocks that are counted each second */
+#define COUNT_PAGES    16     /* pages of 256 blocks that are counted each second */
+#define INFLOW_S       10u    /* the leader needs less than this to free space in the trash */
+#define RESIDENT_PER_S 65536u /* blocks in memory that the count of data in use may visit, on average */
 
 struct share {
     uint32_t attachment;
@@ -30,6 +32,8 @@ struct volume_maintenance {
     /* The attachments' shares (struct share) from the running pass, and from the last complete one. */
     struct buf counting, counted;
     uint64_t changes, taken_bytes; /* the store's changes and the volume's taken_bytes when the last pass began */
+    uint64_t arrived, inflow;      /* the bytes that were fetched or written: in all, and in about INFLOW_S */
+    uint64_t in_use, rests;        /* the cached bytes in use, and the seconds until they are counted again */
     struct thread thread, flow;
 };
 
@@ -58,14 +62,17 @@ static void publish_shares(struct volume_maintenance *k)
     const struct share *all = (void *)k->counted.p;
     struct share fullest = {0};
     struct volume_policy policy;
-    uint64_t unsaved = 0;
+    uint64_t unsaved = 0, scratch = 0;
     for (size_t i = 0; i < k->counted.n / sizeof(*all); i++) {
-        if (volume_policy_of(k->volume->all, all[i].attachment, &policy) && policy.cache.evict_bytes)
+        const bool known = volume_policy_of(k->volume->all, all[i].attachment, &policy);
+        scratch += !all[i].attachment || (known && policy.scratch) ? all[i].dirty_bytes : 0;
+        if (known && policy.cache.evict_bytes)
             continue;
         unsaved += all[i].dirty_bytes;
         fullest = all[i].dirty_bytes > fullest.dirty_bytes ? all[i] : fullest;
     }
     k->volume->unsaved_bytes = unsaved;
+    k->volume->scratch_bytes = scratch;
     k->volume->fullest = fullest.attachment;
     k->volume->fullest_bytes = fullest.dirty_bytes;
 }
@@ -92,6 +99,7 @@ static int count_unevictable(struct volume_maintenance *k)
             k->counting = (struct buf){0};
             publish_shares(k);
             k->volume->dirty_bytes = k->unevictable.dirty;
+            k->volume->pinned_bytes = k->unevictable.pinned;
             k->volume->unevictable_offset = k->unevictable.dirty + k->unevictable.pinned - k->taken_bytes;
             k->volume->counted = true;
             k->cursor = (struct block_cursor){0};
@@ -102,6 +110,27 @@ static int count_unevictable(struct volume_maintenance *k)
     return 0;
 }
 
+/* Publish whether the data of the next INFLOW_S would displace data in use. A tenth of the volume stays as a margin. */
+static void publish_headroom(struct volume_maintenance *k)
+{
+    struct volume *vol = k->volume;
+    struct block_store_status s;
+    block_store_status(vol->store, &s);
+    const uint64_t arrived = s.filled_bytes + vol->taken_bytes;
+    k->inflow = k->inflow / INFLOW_S * (INFLOW_S - 1) + arrived - k->arrived;
+    k->arrived = arrived;
+    const uint64_t expected = k->inflow < BLOCK_CHUNK_BYTES ? 0 : min(k->inflow, s.usable_bytes / 4);
+    k->rests -= k->rests > 0;
+    if (!k->rests && expected && vol->dirty_bytes) {
+        k->in_use = block_store_bytes_in_use(vol->store);
+        k->rests = s.resident_blocks / RESIDENT_PER_S;
+    }
+    const uint64_t needed = min(vol->dirty_bytes + vol->pinned_bytes + k->in_use, s.used_bytes) + expected;
+    vol->expected_bytes = expected;
+    vol->headroom_bytes = (int64_t)(s.usable_bytes / 10 * 9) - (int64_t)needed;
+    vol->has_used_data = k->in_use || vol->pinned_bytes;
+}
+
 static void *run(void *arg)
 {
     struct volume_maintenance *k = arg;
@@ -110,6 +139,7 @@ static void *run(void *arg)
         int r = block_store_maintain(k->volume->store);
         r = r < 0 ? r : count_unevictable(k);
         publish_shares(k);
+        publish_headroom(k);
         if (r < 0 && r != before)
             log_error(r, "housekeeping of the block store in '%s'", k->volume->path);
         before = r;
@@ -154,6 +184,7 @@ int volume_maintenance_start(struct volume *vol)
     if (!k)
         return -ENOMEM;
     k->volume = vol;
+    k->arrived = vol->taken_bytes;
     /* Count now, so that a small store has its figure at registration; the thread reports errors. */
     (void)count_unevictable(k);
     int r = start(k);

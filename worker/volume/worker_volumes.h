@@ -212,6 +212,8 @@ uint64_t worker_volumes_free_space(struct worker_volumes *v);
 /* Get the written bytes that are not uploaded, as of the last count, without scratch space that evicts. Returns false
  * while that is not known yet. Fast. */
 bool worker_volumes_dirty(struct worker_volumes *v, uint64_t *ret);
+/* Sets `space` and `wanted_bytes` of a heartbeat. */
+void worker_volumes_describe_space(struct worker_volumes *v, struct msg_worker_heartbeat *h);
 /* Returns the sum of the sizes of the volumes in service. It takes no lock. */
 uint64_t worker_volumes_size(struct worker_volumes *v);
 /* The attachment that has the most written data that is not uploaded, on one volume. Fast. */

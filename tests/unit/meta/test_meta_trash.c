@@ -67,6 +67,24 @@ static void pass(uint64_t ns, uint64_t wanted_bytes)
     rig_commit(&g);
 }
 
+TEST(the_leader_sums_the_trash_and_a_new_one_counts_it_again)
+{
+    begin();
+    for (unsigned i = 0; i < MANY; i++)
+        discard(8192);
+    discard(0);
+    pass(1, 0);
+    ck_assert_uint_eq(meta_trash_bytes(g.m).scratch, UINT64_C(8192) * MANY);
+    pass(1, 8192);
+    ck_assert_uint_eq(meta_trash_bytes(g.m).scratch, UINT64_C(8192) * (MANY - 1));
+    g.m->trash = (struct trash_state){0};
+    pass(1, 0);
+    ck_assert_uint_eq(meta_trash_bytes(g.m).scratch, UINT64_C(8192) * (MANY - 1));
+    pass(2 * KEEP_NS, 0);
+    ck_assert_uint_eq(meta_trash_bytes(g.m).scratch, 0);
+    rig_fini(&g);
+}
+
 static void nothing_is_left(uint64_t inodes)
 {
     rig_flush(&g);

@@ -72,10 +72,10 @@ int block_store_unevictable(struct block_store *s, struct block_cursor *cursor, 
     struct block_info page[256];
     int n = block_store_list(s, cursor, page, min(max, (int)array_size(page))), r = 0;
     for (int k = 0; k < n && r >= 0; k++) {
-        sum->pinned += page[k].pinned ? page[k].length : 0;
         const uint64_t before = sum->dirty;
         if (page[k].dirty)
             r = dirty_bytes(s, &page[k], &sum->dirty);
+        sum->pinned += page[k].pinned ? page[k].length - min(sum->dirty - before, (uint64_t)page[k].length) : 0;
         if (r >= 0 && sum->dirty > before && sum->each_dirty &&
             sum->each_dirty(sum, page[k].attachment, sum->dirty - before) < 0)
             return -ENOMEM;
