@@ -111,9 +111,13 @@ class _Meter:
         if reader is self._reader:
             return
         with self._lock:
-            if self._reader is not None:
-                self._reader._count(self._reader._client.counters().since(self._before))
-            self._reader, self._before = reader, Counters() if reader is None else reader._client.counters()
+            last, now = self._reader, Counters()
+            if last is not None:
+                now = last._client.counters()
+                last._count(now.since(self._before))
+            if reader is not None and (last is None or reader._client is not last._client):
+                now = reader._client.counters()
+            self._reader, self._before = reader, now
 
     def follow(self, reader: "_Dataset", samples: Iterable[Any]) -> Iterator[Any]:
         try:

@@ -34,7 +34,9 @@ polars.LazyFrame({'n': range(5000)}).sink_parquet(ROOT + '/t.parquet'); n = pola
 db = duckdb.connect(config={'autoinstall_known_extensions': False, 'autoload_known_extensions': False})
 if '://' in ROOT:
     db.register_filesystem(fsspec.filesystem(ROOT[:2]))
-db.sql(f"copy (select range as n, range % 2 as part from range(5000)) to '{ROOT}/t' (format parquet, partition_by part)")
+if ROOT.startswith('s3:'):  # DuckDB lists the target first, and s3fs raises for a missing one
+    fsspec.filesystem('s3').touch(ROOT + '/t/_empty')
+db.sql(f"copy (select range as n, range % 2 as part from range(5000)) to '{ROOT}/t' (format parquet, partition_by part, append)")
 n = [row[0] for row in db.sql(f"select n from '{ROOT}/t/*/*.parquet'").fetchall()]""",
     "dask": FRAME + """import dask.dataframe as dd, distributed
 with distributed.Client(n_workers=1, threads_per_worker=2, host='127.0.0.1', dashboard_address=None):
