@@ -126,11 +126,12 @@ static inline void trace_jobs(struct trace *t, double least, double most, double
 /* Three hosts read each model every morning. Now and then a new model replaces one. */
 static inline void trace_models(struct trace *t, double caches, double days)
 {
-    struct trace_set models[4];
+    enum { MODELS = 4 };
+    struct trace_set models[MODELS];
     for (unsigned day = 0; day < days; day++)
-        for (unsigned i = 0; i < array_size(models); i++) {
+        for (unsigned i = 0; i < MODELS; i++) {
             if (!day || !prng_below(&t->random, 12))
-                models[i] = trace_set(t, caches / array_size(models), true);
+                models[i] = trace_set(t, caches / MODELS, true);
             const double at_s = day * DAY + trace_draw(t, 7, 10) * HOUR;
             for (unsigned host = 0; host < 3; host++)
                 trace_pass(t, models[i], TRACE_READ, at_s + 20 * host, 300);
