@@ -128,14 +128,18 @@ has_rotated() {
     grep -v '^#' "$COMPAT/interface.txt" | cut -d' ' -f3- | LC_ALL=C sort -u >released.txt
     local gone=(
         "op fuse curvine_fuse_op_seconds notify_reply" # the kernel no longer gets the question
+        "option fuse.passthrough = false"              # now checked, and so the default
         "option journal.listen = 0.0.0.0"              # now IPv6, too
         "option master.connections_max = 16384"        # now higher
         "option master.listen = 0.0.0.0"               # now IPv6, too
         "option master.replicas = 1"                   # now 0, which means 1 in the clusters of 0.2
         "option master.sessions_max = 100000"          # now higher
+        "option worker.buffer_bytes = 256MiB"          # now by the host's size, and no lower
         "option worker.connections_max = 16384"        # now higher
         "option worker.fill_parallel_total = 128"      # now 0, which means 128 or more
         "option worker.listen = 0.0.0.0"               # now IPv6, too
+        "option worker.repair_rate = 200MiB"           # now by the size of the disks
+        "option worker.scrub_rate = 8MiB"              # likewise
     )
     LC_ALL=C comm -23 released.txt today.txt | diff <(printf '%s\n' "${gone[@]}") -
 }
