@@ -118,13 +118,13 @@ fill_trash() {
     c fs rm :/rl/removed
     for part in "trash 40" "scratch 20" "upload 10" "pinned 30" "cached 50"; do until_ok 30 has_mib $part; done
     parts='[.cached, .pinned, .upload, .scratch, .trash, .empty]'
-    c fs df --json | jq -c ".[-1] | $parts" >df
-    [ "$(jq add df)" = $((256 << 20)) ]
+    c fs df --json | jq -c ".[-1] | $parts" >parts.json
+    [ "$(jq add parts.json)" = $((256 << 20)) ]
     c fs df | grep -E '^all .* 5[89]% '
-    [ "$(c cluster status --json | jq -c "$parts")" = "$(<df)" ]
+    [ "$(c cluster status --json | jq -c "$parts")" = "$(<parts.json)" ]
     run c cluster status
     has "256 MiB: 50.0 MiB cached, 30.0 MiB pinned, 10.0 MiB waiting for upload, 20.0 MiB scratch, 40.0 MiB trash, 106 MiB free"
-    [ "$(c top --once --json | jq -c '.cluster | [.cached_bytes, .pinned_bytes, .to_upload_bytes, .scratch_bytes, .trash_bytes, .free_bytes]')" = "$(<df)" ]
+    [ "$(c top --once --json | jq -c '.cluster | [.cached_bytes, .pinned_bytes, .to_upload_bytes, .scratch_bytes, .trash_bytes, .free_bytes]')" = "$(<parts.json)" ]
     c top --once | grep -E 'cached 50.0M +pinned 30.0M +upload 10.0M +scratch 20.0M +trash 40.0M +free 106M'
     kill_and_start master # a new leader counts the trash again
     until_ok 30 has_mib trash 40
