@@ -12,7 +12,7 @@ UNITS = {"": 1, "ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000
 NUMBER = r"\d+(?:ms|[smhd]|[KMGT]iB)?"
 SPREAD = 8  # a value is at most so many times the least one
 # The unit in which a value is written, and the least value of a row whose 0 means "none" or "automatic".
-TYPES = {"duration": ("ms", 100), "size": ("", MIB), "space": ("", MIB), "u32": ("", 1), "u64": ("", 1)}
+TYPES = {"duration": ("ms", 100), "size": ("", MIB), "rate": ("", MIB), "space": ("", MIB), "u32": ("", 1), "u64": ("", 1)}
 SECTIONS = {"master": "master/core/master_options.def", "journal": "journal/driver/journal_options.def",
             "worker": "worker/conf/worker_options.def", "client": "client/client_options.def", "fuse": "fuse/cvfs_options.def"}
 NO_THRESHOLDS = re.compile(r"(^|_)port$|^feature_level_max$")
@@ -24,7 +24,7 @@ RANGES = {
     "master.worker_out_ms": "1m 2m", "worker.disk_timeout_ms": "15s 20s", "journal.election_ms": "400ms 500ms",
     "fuse.deadline_ms": "20s 30s", "fuse.absence_ms": "40s 60s", "fence": "2s 4s",
     # The tables give these limits only in words, or they follow from other options.
-    "journal.heartbeat_ms": "8ms 40ms",
+    "journal.heartbeat_ms": "8ms 40ms", "worker.buffer_bytes": "16MiB 128MiB",
     "worker.state_bytes": "64MiB 128MiB", "fuse.memory_bytes": "32MiB 64MiB", "part_size": "5MiB 8MiB", "ttl": "1s 8s",
     # The cache, and the speed of the bucket: a full cache takes longer to upload than max_dirty_age.
     "worker.cache_bytes": "64MiB 72MiB", "worker.upload_rate": "48MiB 64MiB", "worker.fill_rate": "128MiB 256MiB",
@@ -61,7 +61,7 @@ def options(root: pathlib.Path, seed: int) -> dict[str, dict[str, str]]:
                 continue
             unit, instead_of_zero = TYPES[kind]
             least = number(lowest) or instead_of_zero
-            normal = number(default) or least * SPREAD
+            normal = default != "auto" and number(default) or least * SPREAD
             found.setdefault(section, {})[name] = f"{draw(seed, f'{section}.{name}', min(least, normal), normal)}{unit}"
     return found
 
