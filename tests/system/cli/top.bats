@@ -64,16 +64,16 @@ keep_busy() {
     soon '.buckets[] | .path == "/data" and .get_per_s > 0 and .fetch_bytes_per_s > 0 and (.cost_per_hour / .get_per_s * 10 | round) == 36'
     soon '.cluster.write_bytes_per_s > 0'
     soon '[.ops[].layer] | unique == ["call", "library", "master", "mount", "worker"]'
-    until_ok 30 sh -c "cv stats --once -d 0.3 --json $MNT/data | jq -ne 'input.read_bytes_per_s > 0'"
+    until_ok 30 sh -c "cv stats --once -d 0.3s --json $MNT/data | jq -ne 'input.read_bytes_per_s > 0'"
     touch enough
     stop load 0
-    cv stats --once -d 0.2 --json "$MNT" | jq -ne 'input.read_bytes_per_s == 0'
+    cv stats --once -d 0.2s --json "$MNT" | jq -ne 'input.read_bytes_per_s == 0'
 
     # The mount answers without a cluster.
     cv local down --dir "$CLUSTER" 3>&-
     run -0 cv profile --total "$MNT"
     has "Requests to the master"
-    run -0 cv stats -n 2 -d 0.2 "$MNT"
+    run -0 cv stats -n 2 -d 0.2s "$MNT"
     [ "${#lines[@]}" = 3 ]
     run -4 c top
     has "local up"
