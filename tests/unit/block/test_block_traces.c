@@ -78,6 +78,10 @@ static double replay(const struct trace *t, struct trace_set counted, double cou
         hits += counts && hit;
     }
     block_store_free(s);
+    for (size_t i = 0; i < fake_store->count; i++)
+        free(fake_store->rows[i]);
+    free(fake_store->rows);
+    free(take(fake_store));
     return 100.0 * hits / reads;
 }
 
