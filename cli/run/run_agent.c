@@ -55,6 +55,7 @@ struct agent {
     bool has_begun;   /* the tasks were allowed to start their commands */
     bool has_failed;  /* a task has ended with another status than 0 */
     bool has_unsaved; /* an upload has failed */
+    bool was_forced;  /* a job that can write was unmounted by force */
     char self[ADDRESS_HOST_MAX];
 };
 
@@ -432,8 +433,12 @@ static int save(struct agent *a)
     const bool is_first = a->run->launcher.is_first;
     uint32_t pauses = 0;
     int r = a->has_failed || !a->has_begun ? run_peers_set(&a->peers, SIGN_FAILED) : 0;
-    if (quietly(a, unmount_gently) != CLI_OK) /* the command has left a process behind */
+    if (quietly(a, unmount_gently) != CLI_OK) { /* the command has left a process behind */
         (void)quietly(a, unmount_by_force);
+        if ((a->was_forced = has_writable(a)))
+            cli_say(a->cli, "cv run: a mount was still in use, so files that were being written may be incomplete\n"
+                            "  try: let the command wait for the processes that it starts\n");
+    }
     r = r ?: min(run_peers_test(&a->peers, SIGN_READY), 0);
     const int status = r < 0 || !a->has_begun ? CLI_OK : is_first && has_writable(a) ? flush(a) : quietly(a, flush);
     r = r ?: run_peers_clear(&a->peers, SIGN_BUSY);
@@ -493,6 +498,6 @@ int run_agent(struct run *run, int listener)
     stop(&a);
     clean_up(&a, saved == CLI_OK);
     serve_tasks(&a, 0);
-    send_all(&a, RUN_DONE, status || saved ? CLI_FAILED : CLI_OK);
+    send_all(&a, RUN_DONE, status || saved || a.was_forced ? CLI_FAILED : CLI_OK);
     return CLI_OK;
 }
