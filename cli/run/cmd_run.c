@@ -75,8 +75,8 @@ static int read_secret(struct run *run, struct auth_file *ret)
         r = stat(run->secret, &st) < 0 ? -errno : auth_file_read(run->secret, ret);
     if (r < 0)
         return cli_fail(run->cli, r, "name a file that cv run may make: --secret FILE", "use '%s'", run->secret);
-    if (st.st_mode & S_IRWXO)
-        return cli_usage(run->cli, "everybody may use '%s': chmod 600 it, or delete it for a new secret", run->secret);
+    if (st.st_mode & (S_IRWXG | S_IRWXO))
+        return cli_usage(run->cli, "others may use '%s': chmod 600 it, or delete it for a new secret", run->secret);
     return CLI_OK;
 }
 

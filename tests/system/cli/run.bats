@@ -81,9 +81,25 @@ start_waiting() { # ARG...: on all hosts
 
 @test "a process that the command leaves behind may finish its file" {
     hosts_up 1
+    # The sleep is the writer's slowness. Nothing waits for it.
     job 1 "${MOUNTS[@]}" -- sh -c 'exec >local/out/late; (while [ -e /proc/$$ ]; do sleep 0.05; done; sleep 1; echo whole) &'
     ends 1 0
     [ "$(<s3.data/runs/7/late)" = whole ]
+}
+
+@test "a writer that is left behind for good fails the job" {
+    hosts_up 1
+    job 1 "${MOUNTS[@]}" -- sh -c 'exec >local/out/late 2>&1; echo half; tail -f /dev/null &'
+    ends 1 1
+    has "may be incomplete"
+}
+
+@test "a secret that the user's group can read is refused" {
+    hosts_up 2
+    on_host 1 cv run --hosts "$HOSTS" --wait 1s --capacity 64MiB --secret "$PWD/secret" -- true || [ -e secret ]
+    chmod 640 secret
+    run -2 on_host 1 cv run --hosts "$HOSTS" --wait 1s --capacity 64MiB --secret "$PWD/secret" -- true
+    has "chmod 600"
 }
 
 @test "two jobs on the same hosts do not meet, and nobody gets in without the user's secret" {
