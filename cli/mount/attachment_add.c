@@ -16,6 +16,7 @@
 #include "cli/rpc/paths.h"
 #include "cli/trash/trash.h"
 #include "client/rpc/client_query.h"
+#include "wire/attachment_mode.h"
 #include "wire/meta_flags.h"
 
 #define IS_ROOT 1
@@ -216,12 +217,12 @@ int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
         print_text(stdout, "%s can be attached at :%s; nothing was changed\n", a->uri, a->path);
     else if (cli->form == OUT_TABLE)
         print_text(stdout, "attached %s at :%s (%s%s)\n", *a->uri ? a->uri : "scratch space", a->path,
-                   attachment_mode_name(a->mode),
-                   a->mode == ATTACHMENT_CACHE && !(a->flags & ATTACHMENT_WRITABLE) ? ", read-only"
+                   attachment_mode_name(a->mode, a->flags),
+                   a->mode == ATTACHMENT_CACHE && !(a->flags & ATTACHMENT_WRITABLE) ? ""
                    : *(attachment_params_value(&a->params, ATTACHMENT_EVICT) ?: "")
                        ? ": it deletes the least recently used files"
                    : a->mode == ATTACHMENT_FS    ? ": changes, removals too, reach it in the background"
-                   : a->mode == ATTACHMENT_CACHE ? ", writable"
+                   : a->mode == ATTACHMENT_CACHE ? ": close uploads the file"
                                                  : "");
     if (a->mode == ATTACHMENT_FS)
         trash_print_limit_at(cli, cv, a->path);

@@ -12,6 +12,7 @@
 #include "cli/mount/mount.h"
 #include "cli/rpc/connect.h"
 #include "client/rpc/client_query.h"
+#include "wire/attachment_mode.h"
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
@@ -65,7 +66,7 @@ static int check_mode(struct cli *cli, const struct attachment *a, const struct 
                          a->path, SHELL(a->path));
     if (a->mode_given && a->mode != m->mode)
         return cli_usage(cli, "':%s' is attached in mode %s: to change that, detach it first", a->path,
-                         attachment_mode_name(m->mode));
+                         attachment_mode_name(m->mode, m->flags));
     if (a->flags & ~m->flags & ATTACHMENT_WRITABLE)
         return cli_usage(cli, "':%s' is attached read-only: cv mount update --rw :%s", a->path, SHELL(a->path));
     return CLI_OK;
@@ -108,8 +109,8 @@ static void print_surplus(struct cli *cli, const struct attachment *a, const str
                 "bucket at another path, and copy your changes there\n",
                 a->path);
     if (m->flags & ~a->flags & ATTACHMENT_WRITEBACK && !a->is_for_freeze)
-        cli_say(cli, "':%s' is writable (%s): changes and removals reach its store\n  to prevent that: %s\n", a->path,
-                m->mode == ATTACHMENT_FS ? "--mode fs" : "--rw",
+        cli_say(cli, "':%s' is writable (mode %s): changes and removals reach its store\n  to prevent that: %s\n",
+                a->path, attachment_mode_name(m->mode, m->flags),
                 m->mode == ATTACHMENT_FS ? "mount it with -o ro"
                                          : "mount it with -o ro, or cv mount update --read-only");
     if (m->freeze.state && !a->is_for_freeze)

@@ -12,16 +12,10 @@
 #include "cli/mount/temporary_keys.h"
 #include "cli/rpc/connect.h"
 #include "client/rpc/client_query.h"
+#include "wire/attachment_mode.h"
 #include "wire/meta_flags.h"
 
 #define SET_MS 10000
-
-const char *attachment_mode_name(uint8_t mode)
-{
-    static const char *const names[] = {
-        [ATTACHMENT_CACHE] = "cache", [ATTACHMENT_FS] = "fs", [ATTACHMENT_SCRATCH] = "scratch"};
-    return mode < array_size(names) && names[mode] ? names[mode] : "?";
-}
 
 const char *attachment_ack_name(uint8_t ack)
 {
@@ -152,11 +146,6 @@ const char *attachment_moved_by(const struct rec_attachment *m, const struct att
     return store_compare(&now, &found) == STORE_SAME ? NULL : from;
 }
 
-static const char *access_of(uint32_t flags)
-{
-    return flags & ATTACHMENT_WRITABLE ? "writable" : "read-only";
-}
-
 static int refuse_access(struct cli *cli, const struct rec_attachment *m, uint32_t flags, int r)
 {
     const char *why = r == -ETXTBSY    ? "a file there is open\n  try: let the programs close it, and repeat this\n"
@@ -166,7 +155,7 @@ static int refuse_access(struct cli *cli, const struct rec_attachment *m, uint32
                           : "quotas do not count read-only attachments, and one covers it\n"
                             "  try: cv quota list shows them; remove it first, and set it again afterwards\n";
     print_text(stderr, "cv %s: :" TEXT_FMT " cannot become %s (%s): ", cli->command->name, TEXT_ARG(m->path),
-               access_of(flags), failure_name(r));
+               attachment_mode_name(ATTACHMENT_CACHE, flags), failure_name(r));
     fputs(cli_typed(cli, why), stderr); /* raw: our own text needs no escaping */
     return CLI_FAILED;
 }
@@ -175,7 +164,7 @@ static void print_update(const struct rec_attachment *m, const struct attachment
 {
     if (flags & ATTACHMENT_WRITEBACK) {
         print_text(stdout, ":" TEXT_FMT " %s %s, with attributes=%s; %s\n", TEXT_ARG(m->path),
-                   flags & ATTACHMENT_CHECK ? "could be" : "is", access_of(flags),
+                   flags & ATTACHMENT_CHECK ? "could be" : "is", attachment_mode_name(ATTACHMENT_CACHE, flags),
                    attachment_params_value(p, "attributes"),
                    flags & ATTACHMENT_CHECK ? "nothing was changed" : "what is cached stays");
         return;

@@ -30,6 +30,7 @@
 #include "cli/mount/mount_state.h"
 #include "cli/mount/store_keys.h"
 #include "cli/rpc/connect.h"
+#include "wire/attachment_mode.h"
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
@@ -54,6 +55,12 @@ static void add_staleness(struct out *o, const struct wire_list *params)
     out_text(o, NULL);
 }
 
+/* JSON and YAML have one name for read-only and rw, on which scripts rely. */
+static const char *released_mode_name(uint8_t mode)
+{
+    return mode == ATTACHMENT_CACHE ? "cache" : attachment_mode_name(mode, 0);
+}
+
 static int list_attached(struct cli *cli, struct out *o)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
@@ -68,9 +75,11 @@ static int list_attached(struct cli *cli, struct out *o)
     rec_for_each (attachment, m, &list.attachments) {
         char path[4096], mode[32];
         snprintf(path, sizeof(path), ":" TEXT_FMT, TEXT_ARG(m.path));
-        snprintf(mode, sizeof(mode), "%s%s%s%s", attachment_mode_name(m.mode), m.freeze.state ? ", " : "",
-                 m.freeze.state ? freeze_state_name(m.freeze.state) : "",
-                 m.mode == ATTACHMENT_CACHE && !(m.flags & ATTACHMENT_WRITABLE) ? ", read-only" : "");
+        const bool for_scripts = cli->form >= OUT_AS_JSON;
+        snprintf(mode, sizeof(mode), "%s%s%s%s",
+                 for_scripts ? released_mode_name(m.mode) : attachment_mode_name(m.mode, m.flags),
+                 m.freeze.state ? ", " : "", m.freeze.state ? freeze_state_name(m.freeze.state) : "",
+                 for_scripts && m.mode == ATTACHMENT_CACHE && !(m.flags & ATTACHMENT_WRITABLE) ? ", read-only" : "");
         out_text(o, "attached");
         out_text(o, path);
         out_text_of(o, m.uri.n ? m.uri : TEXT("-"));
@@ -79,7 +88,7 @@ static int list_attached(struct cli *cli, struct out *o)
         if (m.failed.n)
             out_text_of(o, m.failed);
         else
-            out_text(o, m.mode == ATTACHMENT_FS && !(m.flags & ATTACHMENT_WRITEBACK) && cli->form < OUT_AS_JSON
+            out_text(o, m.mode == ATTACHMENT_FS && !(m.flags & ATTACHMENT_WRITEBACK) && !for_scripts
                             ? "ok, no write-back"
                             : "ok");
         out_colour(o, m.failed.n ? OUT_BAD : OUT_GOOD);
@@ -193,13 +202,19 @@ struct wish {
     uint8_t mode, ack;
 };
 
-static int parse_mode(const char *name, uint8_t *ret)
+static int parse_mode(const char *name, struct wish *w)
 {
-    for (int mode = ATTACHMENT_CACHE; mode <= ATTACHMENT_SCRATCH; mode++)
-        if (strcmp(attachment_mode_name((uint8_t)mode), name) == 0) {
-            *ret = (uint8_t)mode;
+    for (uint8_t mode = ATTACHMENT_CACHE; mode <= ATTACHMENT_SCRATCH; mode++) {
+        const bool is_plain = strcmp(name, attachment_mode_name(mode, 0)) == 0;
+        const bool is_rw = !is_plain && strcmp(name, attachment_mode_name(mode, ATTACHMENT_WRITABLE)) == 0;
+        if (is_plain && mode == ATTACHMENT_CACHE && w->rw)
+            return -EEXIST;
+        if (is_plain || is_rw || strcmp(name, released_mode_name(mode)) == 0) {
+            w->mode = mode;
+            w->rw = w->rw || is_rw;
             return 0;
         }
+    }
     return -EINVAL;
 }
 
@@ -256,9 +271,12 @@ static int read_flags(struct cli *cli, struct wish *w)
 {
     struct buf list cleanup(buf_fini) = {0};
     char why[256];
-    for_each_flag (f, cli, "mode")
-        if (parse_mode(f->value, &w->mode) < 0)
-            return cli_expected(cli, f, "cache, fs or scratch; a writable cache is --rw");
+    for_each_flag (f, cli, "mode") {
+        int r = parse_mode(f->value, w);
+        if (r < 0)
+            return r == -EEXIST ? cli_usage(cli, "give the mode read-only or rw, not both")
+                                : cli_expected(cli, f, "read-only, rw, fs or scratch");
+    }
     for_each_flag (f, cli, "ack-mode")
         if (attachment_ack_parse(f->value, &w->ack) < 0)
             return cli_expected(cli, f, "quorum, local, applied or cluster");
@@ -372,7 +390,7 @@ static int print_result(struct cli *cli, const struct wish *w, const char *path,
     struct out *o = out_record(columns, array_size(columns));
     out_text(o, shown);
     out_text(o, w->uri);
-    out_text(o, w->uri || w->mode == ATTACHMENT_SCRATCH ? attachment_mode_name(w->mode) : NULL);
+    out_text(o, w->uri || w->mode == ATTACHMENT_SCRATCH ? released_mode_name(w->mode) : NULL);
     out_text(o, *point ? point : NULL);
     return cli_print(cli, o);
 }

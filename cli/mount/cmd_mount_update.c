@@ -10,6 +10,7 @@
 #include "cli/mount/store_keys.h"
 #include "cli/mount/temporary_keys.h"
 #include "cli/rpc/connect.h"
+#include "wire/attachment_mode.h"
 #include "wire/meta_flags.h"
 
 struct wish {
@@ -71,8 +72,8 @@ static int keep_attributes(struct cli *cli, const struct rec_attachment *m, stru
 {
     bool has_metadata = m->flags & ATTACHMENT_WRITEBACK;
     if (m->mode != ATTACHMENT_CACHE)
-        return cli_usage(cli, "--rw and --read-only are for mode cache, and this has mode %s",
-                         attachment_mode_name(m->mode));
+        return cli_usage(cli, "only the modes read-only and rw can change, and this has mode %s",
+                         attachment_mode_name(m->mode, m->flags));
     if (attachment_params_value(p, "attributes"))
         return cli_usage(cli, "change the parameter attributes with a command of its own");
     rec_for_each (attachment_param, old, &m->params)
@@ -128,8 +129,7 @@ static int update(struct cli *cli, const struct wish *w, struct attachment_param
         if (status == CLI_OK && changes_access)
             status = keep_attributes(cli, &m, p);
         else if (status == CLI_OK && w->access && cli->form == OUT_TABLE)
-            print_text(stdout, ":%s is %s already\n", w->path,
-                       w->access & ATTACHMENT_WRITABLE ? "writable" : "read-only");
+            print_text(stdout, ":%s is %s already\n", w->path, attachment_mode_name(ATTACHMENT_CACHE, w->access));
         if (status == CLI_OK && p->n)
             status = attachment_update(cli, cv, &m, p,
                                        (w->check ? ATTACHMENT_CHECK : 0) | (changes_access ? w->access : 0), &changed);

@@ -40,7 +40,6 @@ bool attachment_needs_other_path(struct curvine *cv, const char *uri, const char
 
 struct text attachment_stored_value(const struct rec_attachment *m, const char *name); /* empty: the default */
 
-const char *attachment_mode_name(uint8_t mode);
 const char *attachment_ack_name(uint8_t ack); /* enum attachment_ack: "cluster", "quorum", ... */
 
 int attachment_ack_parse(const char *name, uint8_t *ret); /* -EINVAL: unknown name */

@@ -4,6 +4,7 @@
 #include "master/records/master_costs.h"
 #include "master/top/top_internal.h"
 #include "master/writeback/master_writeback.h"
+#include "wire/attachment_mode.h"
 #include "wire/meta_flags.h"
 
 #define S_PER_HOUR 3600
@@ -63,7 +64,7 @@ static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
     struct rows *w = top_node_describe(n, row->path);
     rows_text(w, F_path, row->path);
     rows_text(w, F_uri, row->uri);
-    rows_text(w, F_kind, text_of(row->mode == ATTACHMENT_FS ? "fs" : "cache"));
+    rows_text(w, F_kind, text_of(attachment_mode_name(row->mode, row->flags)));
     rows_text(w, F_text, failure);
     if (b->written_back) {
         rows_number(w, F_pending, b->pending);

@@ -42,13 +42,29 @@ with_bucket() {
         done
         c umount -y :/data </dev/null
     done <<'END'
-mount s3://data                | 0 attached already | 2 update --rw      | 2 in mode cache    | 1 not scratch      | 1 :/OTHER
-mount s3://data --rw           | 0 is writable      | 0 attached already | 2 in mode cache    | 1 not scratch      | 1 :/OTHER
+mount s3://data                | 0 attached already | 2 update --rw      | 2 in mode read-only | 1 not scratch      | 1 :/OTHER
+mount s3://data --rw           | 0 is writable      | 0 attached already | 2 in mode rw       | 1 not scratch      | 1 :/OTHER
 mount s3://data --mode fs      | 0 is writable      | 2 in mode fs       | 0 attached already | 1 not scratch      | 1 :/OTHER
 freeze s3://data               | 0 is frozen        | 2 thaw :/          | 2 thaw :/          | 1 not scratch      | 1 :/OTHER
 mount --mode scratch           | 1 is scratch       | 1 is scratch       | 1 is scratch       | 0 attached already | 1 is scratch
 mount --mode scratch --ttl 1d  | 1 is scratch       | 1 is scratch       | 1 is scratch       | 0 deletes files    | 1 is scratch
 END
+}
+
+@test "each mode has one name in cv mount, its list and cv top, and JSON keeps the released names" {
+    with_bucket
+    shown_by_top() { c top --once --columns path,mode buckets | grep -E "^ */$1 +$1 *$"; }
+    for mode in read-only rw fs; do
+        run -0 c mount --mode $mode s3://data :/$mode
+        has "at :/$mode ($mode"
+        c mount | grep -E "^attached +:/$mode +s3://data +$mode  "
+        until_ok 20 shown_by_top $mode
+        c mount --json | jq -r '.[] | select(.kind == "attached").mode' >>released
+        c umount -y :/$mode
+    done
+    [ "$(paste -sd '|' released)" = "cache, read-only|cache|fs" ]
+    run -0 c mount --mode cache --rw s3://data :/old
+    has "(rw"
 }
 
 @test "the same mount succeeds again; another service, other options and dead keys do not" {

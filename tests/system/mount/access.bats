@@ -99,13 +99,13 @@ mode() { c mount --json | jq -r '.[] | select(.kind == "attached").mode'; }
     c umount -y :/data
 }
 
-@test "only mode cache changes, and only if the store takes writes" {
+@test "only the modes read-only and rw change, and only if the store takes writes" {
     local_cluster
     mkdir fs site
     echo text >site/page
     c mount --mode fs "file://$PWD/fs" :/fs
     run -2 c mount update --read-only :/fs
-    has "for mode cache"
+    has "this has mode fs"
     port=$(free_port)
     start site python3 -m http.server --bind 127.0.0.1 --directory site "$port"
     until_ok 20 curl -s "127.0.0.1:$port"

@@ -139,7 +139,7 @@ reader() { # FIRST STEP
     [ "$(cat m/new)" = new ]
     [ "$(s3_fetched | sort | xargs)" = "f new" ]
     run -2 c mount s3://data :/s --mode fs
-    has "attached in mode cache"
+    has "attached in mode read-only"
     run -1 c mount s3://other :/s "${s3_params[@]}"
     # Who only mounts what others have attached does not change its keys.
     mkdir n

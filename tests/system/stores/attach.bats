@@ -21,7 +21,9 @@ load ../lib
     run -2 cv mount :/a s3://b
     has "expected URI :/PATH, :/PATH DIR or URI DIR"
     run -2 cv mount s3://b :/data --mode turbo
-    has "expected cache, fs or scratch"
+    has "expected read-only, rw, fs or scratch"
+    run -2 cv mount s3://b :/data --mode read-only --rw
+    has "not both"
     run -2 cv mount s3://b :/data --mode scratch
     has "leave out s3://b"
     run -2 cv mount :/a here --mode cache
@@ -324,7 +326,7 @@ is_dead() { # gone, or a zombie that its parent has yet to hear of
     mkdir -p src/sub
     echo text > src/a
     run -0 c mount "file://$PWD/src" :/data
-    has "attached file://$PWD/src at :/data (cache, read-only)"
+    has "attached file://$PWD/src at :/data (read-only)"
     run -0 c mount -o json
     [ "$(jq -r '.[] | select(.kind == "attached") | [.path, .where, .state] | join(" ")' <<<"$output")" = ":/data file://$PWD/src ok" ]
     run -0 c mount "file://$PWD/src" :/data

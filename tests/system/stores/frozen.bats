@@ -192,7 +192,7 @@ epoch_has_the_bytes() {
     c load s3://data/d/new
     c unpin -r :/data
     run -0 c mount
-    has "cache, frozen, read-only"
+    has "read-only, frozen"
 
     c thaw :/data
     [ "$(c fs cat :/data/d/f)" = other ]
