@@ -53,6 +53,11 @@ const char *cli_leaderless_hint(struct cli *cli)
 /* Reports that no session could be opened, and whether any master responds at all. */
 static int fail_connect(struct cli *cli, int r, const char *named, const struct cluster_view *m)
 {
+    if (r == -CV_NOT_ADMITTED && strchr(named, ','))
+        return cli_fail(cli, r,
+                        "with several masters, the group helps only while this host leads. A key always does: "
+                        "sudo cv auth add NAME, and put it into ~/.config/curvine/client.key",
+                        "connect to %s", named);
     if (rpc_hello_is_refusal(r))
         return cli_fail(cli, r, NULL, "connect to %s", named);
     if (m->responses && !m->leader && cluster_view_any_left(m))

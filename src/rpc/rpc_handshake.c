@@ -499,6 +499,16 @@ static void on_end(struct rpc_guard *guard, int reason)
     free(h);
 }
 
+/* A connection to one of the host's own addresses has that address at both ends, except within 127.0.0.0/8. */
+static bool stays_on_host(const struct rpc_conn *c)
+{
+    const struct net_address ends[] = {rpc_conn_address(c, false), rpc_conn_address(c, true)};
+    char ours[NET_TEXT_MAX], theirs[NET_TEXT_MAX];
+    const char *port = strrchr(net_text(&ends[0], ours), ':');
+    return strncmp(rpc_conn_peer(c), "127.", 4) == 0 ||
+           strncmp(ours, net_text(&ends[1], theirs), (size_t)(port + 1 - ours)) == 0;
+}
+
 static struct handshake *handshake_new(struct loop *loop, struct rpc_conn *c, const struct rpc_accept *o)
 {
     struct net_credentials who;
@@ -510,8 +520,7 @@ static struct handshake *handshake_new(struct loop *loop, struct rpc_conn *c, co
                             .conn = c,
                             .o = *o,
                             .by_tcp = rpc_conn_credentials(c, &who) < 0};
-    const char *peer = rpc_conn_peer(c);
-    h->principal.loopback = strncmp(peer, "127.", 4) == 0 || strncmp(peer, "[::1]", 5) == 0;
+    h->principal.loopback = h->by_tcp && stays_on_host(c);
     loop_timer_init(&h->watch, on_watch);
     list_init(&h->in_queue);
     rpc_conn_set_guard(c, &h->guard);

@@ -97,6 +97,20 @@ local_accounts() {
 
 @test "a local account gets in by a mount, a key, or the command that its refusal names" { here local_accounts; }
 
+named_master() {
+    echo 'cluster: {masters: ["192.0.2.1:8995"]}' >>/etc/curvine/curvine.yaml
+    cv cluster init "${PEERS[@]}"
+    start_services
+    run -1 as_account guest cv fs ls :/
+    has "usermod -aG curvine-users"
+    lacks "several masters"
+    as_account member cv fs ls :/
+    ip address add 2001:db8::1/128 dev lo
+    as_account member cv --cluster '[2001:db8::1]:8995' fs ls :/
+    run -1 as_account guest cv --cluster 192.0.2.1:8995,192.0.2.1:8994 fs ls :/
+    has "several masters"
+    has "auth add NAME"
+}
 finishing() {
     at_worker() { as_account "$1" cv-rights worker unix:/run/curvine/worker.sock "$inode"; }
     echo 'master: {feature_level_max: 14}' >>/etc/curvine/curvine.yaml
@@ -130,4 +144,5 @@ finishing() {
     [ "$(at_worker member)" = r ]
 }
 
+@test "the group also admits an account that names the master by this host's own address" { here named_master; }
 @test "cv upgrade finish names the accounts that would lose access, and then begins the rule" { here finishing; }
