@@ -70,6 +70,6 @@ reads() { # VOLUME ATTRIBUTES
     k delete pvc data-curvine-master-0 --wait=false
     k delete pod curvine-master-0
     until_ok says 'Lost masters' k logs curvine-master-0 -c prepare
-    type_doc 'Lost masters' 3 '/create secret/d; s|BUCKET|backups|; s| --set masters.recover.secret=backups||'
+    type_doc 'Lost masters' 3 '/create secret/d; s|BUCKET|backups|; s|--set masters.recover.secret=backups||'
     until_ok prints x cv fs cat :/buckets/agent/k
 }

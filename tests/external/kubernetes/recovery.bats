@@ -48,7 +48,7 @@ has_recovered() { # INCARNATION
 
 @test "the cache moves to new disks, and no step may be left out" {
     says 'would leave written data behind' move_cache 2
-    says 'would keep none of its disks' move_cache 1 1,2d
+    says 'would keep none of its disks' move_cache 1 1,3d
     move_cache 1
     until_ok only_new_disks
     move_cache 2

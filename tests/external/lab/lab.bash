@@ -92,7 +92,7 @@ lab_doc() {
     lines=$(awk -v title="## $1" -v which="${2:-1}" '
         /^##? / { on = $0 == title; n = 0 }
         !/^    / { if ($0 != "") inside = 0; next }
-        on { n += !inside; inside = 1; if (n == which) print substr($0, 5) }' "$LAB_SOURCE"/docs/operating/{install,upgrading,operations}.md | sed "${3:-}")
+        on { n += !inside; inside = 1; if (n == which) print substr($0, 5) }' "$LAB_SOURCE"/docs/{operating/{install,upgrading,operations},internals/packaging}.md | sed "${3:-}")
     [ -n "$lines" ] || { echo "no block ${2:-1} under '$1' in docs/operating/install.md" >&2; return 1; }
     echo "$lines"
 }

@@ -71,7 +71,7 @@ active() { [ "$(lab_run host systemctl is-active "$1")" = active ]; }
     lab_run host cv cluster init
 }
 
-@test "a bucket is attached, mounted by fstab, read cold and warm" {
+@test "a bucket is attached, mounted by a service and by fstab, read cold and warm" {
     mkdir "$BATS_FILE_TMPDIR/tree" "$BATS_FILE_TMPDIR/tree/dir"
     for i in 1 2 3 4 5; do head -c $((i * 700001)) /dev/urandom > "$BATS_FILE_TMPDIR/tree/dir/file-$i"; done
     echo small > "$BATS_FILE_TMPDIR/tree/small"
@@ -81,7 +81,9 @@ active() { [ "$(lab_run host systemctl is-active "$1")" = active ]; }
     printf 'endpoint=%s\nregion=%s\naccess_key=%s\nsecret_key=%s\n' "$lab_s3_url" "$S3_REGION" "$S3_ACCESS" "$S3_SECRET" > "$BATS_FILE_TMPDIR/bucket"
     chmod 600 "$BATS_FILE_TMPDIR/bucket"
     lab_put host /root "$BATS_FILE_TMPDIR/bucket"
-    lab_type host "$(lab_doc 'One host: three commands' 3 's|BUCKET|data|')"
+    lab_type host "$(lab_doc 'One host: three commands' 4 's|BUCKET|data|')"
+    lab_run host runuser -u nobody -- cat /srv/data/small
+    lab_type host "$(lab_doc Mounts | paste -sd ';')"
     # Up behind the servers of this host, down before them.
     for unit in cv-master cv-worker; do lab_run host systemctl show -P After mnt-data.mount | grep -w $unit.service; done
     lab_in diff -r "$BATS_FILE_TMPDIR/tree" "/proc/$(cat "$LAB/host/pid")/root/mnt/data"
@@ -93,11 +95,10 @@ active() { [ "$(lab_run host systemctl is-active "$1")" = active ]; }
     [ "$(lab_s3_gets)" = "$(cat "$BATS_FILE_TMPDIR/gets")" ]
 }
 
-@test "mounted by a mount unit, by a service, on first access, and read-only" {
+@test "mounted by a mount unit, on first access, and read-only" {
     lab_run host cv fs mkdir :/own
-    lab_sh host 'cat > /etc/systemd/system/mnt-own.mount' <<< "$(lab_doc Mounts 1)"
-    lab_type host "$(lab_doc Mounts 2)"
-    lab_type host "$(lab_doc Mounts 3)"
+    lab_sh host 'cat > /etc/systemd/system/mnt-own.mount' <<< "$(lab_doc 'A mount unit' 1)"
+    lab_type host "$(lab_doc 'A mount unit' 2)"
     lab_sh host 'cp small /mnt/own/; for at in /mnt/own /srv/data; do grep -q " $at fuse.curvine " /proc/mounts; cmp /root/small $at/small; done
         systemd-analyze verify --man=no mnt-own.mount'
     lab_sh host 'mkdir /mnt/look

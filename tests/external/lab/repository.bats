@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A host installs from the signed apt repository of "make release", as docs/operating/install.md says.
+# A host installs from the signed apt repository of "make release", as docs/internals/packaging.md says.
 
 bats_require_minimum_version 1.5.0
 load lab

@@ -22,8 +22,25 @@ is_another() {
     [ -n "$now" ] && [ "$now" != "$1" ] || { echo "leader: $now"; return 1; }
 }
 
+# Each line is "HOST# COMMAND". The first cv cluster init prints the ID. The hosts have no ssh, so this copies as scp does.
+type_on_named_hosts() {
+    local line host command id from to
+    while IFS= read -r line; do
+        echo "$line"
+        host=${line%%#*} command=${line#*# }
+        if [[ $command == scp* ]]; then
+            read -r _ from to <<< "$command"
+            lab_sh "$host" 'tar -C "$(dirname "$1")" -c "${1##*/}"' "$from" < /dev/null | lab_run "${to%:*}" tar -C "${to#*:}" -x --no-same-owner
+        else
+            run -0 lab_sh "$host" "${command/ID/${id:-}}" < /dev/null
+            echo "$output"
+            [ -n "${id:-}" ] || id=$(awk '$1 == "cluster" { print $2 }' <<< "$output")
+        fi
+    done <<< "$1"
+}
+
 @test "three hosts with masters and journals, two of them with workers, make one cluster for a client, as the document says" {
-    local host line command id
+    local host
     for host in a b c client; do lab_packages $host; done
     lab_type a "$(lab_doc 'More hosts' 1 's|^|cd packages; |')" > "$BATS_TEST_TMPDIR/a" 2>&1 &
     lab_type b "$(lab_doc 'More hosts' 1 's|^|cd packages; |')" > "$BATS_TEST_TMPDIR/b" 2>&1 &
@@ -33,20 +50,12 @@ is_another() {
     for host in a b c client; do
         lab_sh $host 'cat > /etc/curvine/curvine.yaml; cv config check' <<< "$(lab_doc 'More hosts' 3)" || { cat "$BATS_TEST_TMPDIR/$host"; return 1; }
     done
-    # "a# COMMAND", as it stands; the first one prints the id.
-    while IFS= read -r line; do
-        echo "$line"
-        host=${line%%#*} command=${line#*# }
-        [ "$host" = a ] || lab_run a cat /etc/curvine/cluster.key < /dev/null | lab_sh "$host" 'umask 077; cat > /etc/curvine/cluster.key'
-        run -0 lab_run "$host" bash -euc "${command/ID/${id:-}}" < /dev/null
-        echo "$output"
-        [ -n "${id:-}" ] || id=$(awk '$1 == "cluster" { print $2 }' <<< "$output")
-    done <<< "$(lab_doc 'More hosts' 4)"
+    type_on_named_hosts "$(lab_doc 'More hosts' 4)"
     for host in a b; do lab_type $host "$(lab_doc 'More hosts' 5)"; done
     lab_type c "$(lab_doc 'More hosts' 5 's| cv-worker||')"
     lab_until 60 lab_run a cv cluster status
     run -1 lab_run client cv fs ls :/
-    lab_run a cv auth add hosts | lab_sh client 'umask 077; cat > /etc/curvine/client.key'
+    type_on_named_hosts "$(lab_doc 'More hosts' 6)"
     lab_until 60 lab_run client cv cluster status
     lab_run client cv node list -o wide
     [ "$(lab_run client cv node list -o json | jq '[.[] | select(.role == "worker" and .state == "up")] | length')" = 2 ]
@@ -171,8 +180,8 @@ both_refuse() {
 
 @test "a client that boots a minute before the masters gets its mounts, and no job takes the bare directories for them" {
     lab_sh client 'cv fs mkdir :/data; echo hello | cv fs put - :/data/hello'
-    lab_type client "$(lab_doc 'One host: three commands' 3 '/^cv mount/d')"
-    lab_type client "$(lab_doc Mounts 3)"
+    lab_type client "$(lab_doc 'One host: three commands' 4 '/^cv mount/d')"
+    lab_type client "$(lab_doc Mounts | paste -sd ';')"
     # One job begins as early as an ordinary service can, and one asks systemd for its mount.
     lab_sh client 'cd /etc/systemd/system
         printf "%s\n" [Service] Type=oneshot "ExecStart=-/bin/touch /srv/data/first /mnt/data/first /root/first" > first.service

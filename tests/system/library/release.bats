@@ -65,7 +65,7 @@ own_apt() { # RELEASE
     cp -r "$RELEASE" site
     mkdir -p root/{etc/apt/{apt.conf,preferences}.d,var/{lib/{dpkg,apt/lists},cache/apt/archives,log/apt}}
     touch root/var/lib/dpkg/status
-    grep -o 'deb \[signed-by[^"]*' "$CV_ROOT/docs/operating/install.md" |
+    grep -o 'deb \[signed-by[^"]*' "$CV_ROOT/docs/internals/packaging.md" |
         sed "s|URL|copy:$PWD/site|; s|/etc/apt/keyrings|$PWD/site|; s|bookworm|$1|" >root/etc/apt/sources.list
     export APT_CONFIG=$PWD/apt.conf
     cat >apt.conf <<-END
