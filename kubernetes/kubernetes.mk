@@ -39,6 +39,8 @@ kubernetes: cv-kube ## start a real Kubernetes, and type docs/operating/kubernet
 	packaging/deps.sh kubernetes
 	tests/external/kubernetes/run cluster $(DEBS)
 	tests/external/kubernetes/run clouds $(DEBS)
+	$(MAKE) $(O)/bin/cv $(O)/bin/cv-fuse $(O)/tools/cv-rights
+	LAB_IPV6=1 tests/external/kubernetes/run who-may $(DEBS)
 
 kubernetes-nodes: cv-kube ## the same with three nodes and TLS, which are replaced, change disks and lose their masters
 	packaging/deps.sh kubernetes

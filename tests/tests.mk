@@ -309,7 +309,9 @@ lab-ipv6: lab-deps ## the same for three hosts that have only IPv6
 lab-services: lab-deps ## the same for the units, on Debian 12 and 13
 	tests/external/lab/run services
 lab-ansible: lab-deps ## the same for the playbooks
-	tests/external/lab/run ansible ansible-release ansible-migration ansible-voter ansible-rdma
+	packaging/deps.sh build
+	$(MAKE) build/tools/cv-rights
+	tests/external/lab/run ansible who-may ansible-release ansible-migration ansible-voter ansible-rdma
 lab-second-day: lab-deps ## the same for maintenance, new disks and a restore, under load
 	tests/external/lab/run second-day
 lab-rpm: lab-deps ## the same for the rpm packages

@@ -1,12 +1,15 @@
 # What cluster.bats needs inside the lab.
 TOP=$(cd "$BATS_TEST_DIRNAME/../../.." && pwd)
-S3=/var/lib/s3/data ENDPOINT=http://10.77.0.1:7070
+S3=/var/lib/s3/data ENDPOINT=http://$NODE_HOST:7070
 export HELM_CACHE_HOME=/run/helm HELM_CONFIG_HOME=/run/helm HELM_DATA_HOME=/run/helm
 
 k() { kubectl -n curvine "$@"; }
 cv() { k exec deploy/curvine-controller -- cv "$@"; }
 inside() { kubectl exec "$1" -- bash -euc "$2"; }
 pod_of() { k get pod -l "app.kubernetes.io/component=$1" -o jsonpath='{.items[*].metadata.name}'; }
+
+# The cluster IP of a service, as a URL has it.
+host_of() { k get service "$1" -o jsonpath='{.spec.clusterIP}' | sed 's/.*:.*/[&]/'; }
 
 # until_ok COMMAND...: for up to two minutes, times CV_PATIENCE.
 until_ok() {

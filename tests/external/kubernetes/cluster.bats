@@ -98,7 +98,7 @@ teardown() {
 @test "the gateway serves a volume's files" {
     local key address
     key=$(cv auth add s3 --json | jq -r .key)
-    address=$(k get service curvine-gateway -o jsonpath='{.spec.clusterIP}')
+    address=$(host_of curvine-gateway)
     prints 'from one' curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 --user "$key" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
         "http://$address:9900/volumes/$(kubectl get pvc shared -o jsonpath='{.spec.volumeName}')/one"
     run ! k exec deploy/curvine-gateway -- test -e /etc/curvine/cluster.key
