@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sync.db: the leader's view of write-back in SQLite, for administrators (schema: docs/reference/uploads.md). Nothing reads it back, so a
+ * sync.db: the leader's view of write-back in SQLite, for administrators (schema: docs/internals/write-back.md). Nothing reads it back, so a
  * damaged file is simply replaced. One thread; every call blocks.
  */
 #pragma once

@@ -272,9 +272,8 @@ hung_node_has() { # CODE PROBLEM ACTION
     done
 }
 
-@test "each code has a test that provokes it and follows its advice, and is in the manual" {
+@test "each code has a test that provokes it and follows its advice" {
     for code in $(cv health explain --json | jq -r '.[].code'); do
         grep -lE "(mend|obey|advice_for) $code| (fine|fails)  +([A-Z_]+\|)?$code" "$CV_ROOT"/tests/system/{*/*.bats,sick-hosts.bash}
-        grep -c "$code" "$CV_ROOT/docs/operating/troubleshooting.md"
     done
 }

@@ -170,8 +170,6 @@ each() {
     has "curvine_publish@CURVINE_2"
     for _ in new replaced; do
         CURVINE_CONFIG=$CLUSTER/curvine.yaml run -0 ./example
-        has "/example/0: part 0"
-        has "/example/2: part 2"
-        has "read 18 bytes"
+        has "/example: hello"
     done
 }

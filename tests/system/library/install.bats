@@ -21,7 +21,7 @@ listed() {
     make -s -C "$CV_ROOT" install DESTDIR="$PWD/root" PREFIX=/usr 3>&-
     cd root/usr/share/doc/curvine-common
     "$CV_ROOT/tests/lint/check-links" .
-    grep -F '](fault-model.md#restores)' operations.md
+    grep -F '](recovery.md)' operations.md
     grep -F 'Ansible (`ansible/README.md` in the sources)' install.md
 }
 

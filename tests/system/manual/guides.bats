@@ -118,3 +118,18 @@ a message names left-out.md, which packaging/files.list lacks
 docs/README.md does not list docs/Apart.md
 END
 }
+
+@test "the lint of size names a line that is too wide to copy, and a manual that is too long" {
+    fits=$(printf '%0100d' 0)
+    printf '%s\n' "prose $fits" "    $fits" "    ${fits}1" '```text' "${fits}1" '```' '```python' pass "${fits}12" '```' >page.md
+    yes word | head -n 34989 >long.md
+    run -1 "$CV_ROOT/tests/lint/check-size" page.md long.md
+    diff - <(echo "$output") <<'END'
+page.md:3: a line to copy has 101 columns, and may have 100
+page.md:9: a line to copy has 102 columns, and may have 100
+END
+    echo word >>long.md
+    run -1 "$CV_ROOT/tests/lint/check-size" page.md long.md
+    has "the manual has 35001 words"
+    "$CV_ROOT/tests/lint/check-size" long.md
+}

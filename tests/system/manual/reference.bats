@@ -17,7 +17,7 @@ keys_file() {
     (umask 077 && printf '%s\n' "${s3_params[@]}" addressing=path | grep '=' | grep -v ^region >keys)
 }
 
-@test "the README: one command to mount, and three masters" {
+@test "the README's command mounts a bucket, and three masters survive a kill" {
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     s3_start bucket
     echo one | s3_put bucket one -
@@ -28,7 +28,7 @@ keys_file() {
     run -0 typed ../README '/^PATH=/,/cv local down$/!d; /^PATH=/d'
     grep -x one <<<"$output"
     CLUSTER=$HOME/three
-    run -0 typed ../README '/~\/three/!d'
+    run -0 typed failover
     has "+ kill -9"
 }
 
@@ -175,7 +175,7 @@ END
     for port in $web $hdfs; do until_ok 20 curl -s "http://127.0.0.1:$port/webhdfs/v1/?op=GETFILESTATUS"; done
     # Azure, service accounts and Kerberos need the servers of tests/clouds.
     run -0 typed stores "s/nn[12]:9870/127.0.0.1:$hdfs/g; s|https://httpfs:14000|http://127.0.0.1:$hdfs|
-        / (az|abfss):/d; s/service-account.json/keys/; s/--param credentials=kerberos/--param-file token/
+        / (az|abfss):/d; s/service-account.json/keys/; s/-p credentials=kerberos/--param-file token/
         s|https://example.org|http://127.0.0.1:$web|; s/region=\S*/region=$s3_region/; s/#.*//; s/(gs|r2):\S* \S*/& --param region=$s3_region/
         s|^cv mount \S*://\S* (\S*).*|&; cv fs cat \1/one; cv umount -y \1|"
     [ "$(grep -cx one <<<"$output")" = 7 ]

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The command lines, URLs and TOML file of the Rust Curvine. The rows come from docs/guides/rust-curvine.md.
+# The command lines, URLs and TOML file of the Rust Curvine. The rows come from docs/guides/rust-curvine.md and docs/internals/translation.md.
 # run-bats: 30 s
 # shellcheck disable=SC2154
 load ../lib
@@ -30,7 +30,7 @@ begin() {
 # Prints the two commands of each row, with a tab between them.
 rows() { # HEADING
     # shellcheck disable=SC2016
-    sed -n "/^## $1/,/^## /"'s/^| `\(.*\)` | `\(.*\)` |$/\1\t\2/p' "$CV_ROOT/docs/guides/rust-curvine.md"
+    sed -n "/^## $1/,/^## /"'s/^| `\(.*\)` | `\(.*\)` |$/\1\t\2/p' "$CV_ROOT"/docs/{internals/translation,guides/rust-curvine}.md
 }
 
 filled() { # LINE

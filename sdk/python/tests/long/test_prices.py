@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The table of prices in docs/reference/requests.md; `pytest -s` prints it. Each program runs on the bucket, and then by each way."""
+"""The table of prices in docs/internals/prices.md; `pytest -s` prints it. Each program runs on the bucket, and then by each way."""
 import os
 import re
 import socket

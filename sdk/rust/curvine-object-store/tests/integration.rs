@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! The tests that object_store has for its implementations. docs/reference/tested.md says which do not apply.
+//! The tests that object_store has for its implementations. docs/internals/suites.md says which do not apply.
 #[path = "../../curvine/tests/common/mod.rs"]
 mod common;
 

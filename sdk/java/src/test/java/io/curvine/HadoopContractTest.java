@@ -33,7 +33,7 @@ import org.apache.hadoop.fs.contract.AbstractFSContract;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Nested;
 
-/** Hadoop's own tests of a file system. docs/reference/tested.md says which of them do not apply. */
+/** Hadoop's own tests of a file system. docs/internals/suites.md says which of them do not apply. */
 class HadoopContractTest {
     @Nested
     class Append extends AbstractContractAppendTest {
