@@ -18,6 +18,7 @@
 #include "cli/daemons/host.h"
 #include "cli/release.h"
 #include "cli/rpc/connect.h"
+#include "wire/access.h"
 
 #define PATIENCE_MS 2000 /* the wait for a leader; a failover takes about a second */
 #define AGAIN_MS    100
@@ -227,6 +228,12 @@ static void found_damaged(struct cluster_survey *l, const struct master_says *m,
                            : "no other master has these names, so see: cv help restore");
 }
 
+/* Returns what a command that formats a directory needs in this cluster. Without it, the daemon would wait for a key. */
+static const char *open_flag(const struct cluster_survey *l)
+{
+    return l->view.leader && l->view.leader->response.access <= ACCESS_OPEN ? " --open" : "";
+}
+
 /* Reports a master that does not respond. If the masters of all voters have responded, this master is no member, and
  * the advice is to join it or to drop it from the configuration. That happens after a restore or a removal. */
 static void found_master_down(struct cluster_survey *l, const struct master_says *m)
@@ -241,9 +248,9 @@ static void found_master_down(struct cluster_survey *l, const struct master_says
     found(l, HEALTH_MASTER_DOWN, text_of(m->address),
           "%s is no member: take it out of cluster.masters, or there, with empty directories: runuser -u curvine -- "
           "cv-journal join --cluster %s --incarnation %" PRIu32
-          "; runuser -u curvine -- cv-master format --cluster %s; systemctl enable --now curvine.target cv-journal "
+          "%s; runuser -u curvine -- cv-master format --cluster %s%s; systemctl enable --now curvine.target cv-journal "
           "cv-master; then here: cv raft add %s",
-          m->address, SHELL(v->cluster), max(v->incarnation, 1u), SHELL(v->cluster),
+          m->address, SHELL(v->cluster), max(v->incarnation, 1u), open_flag(l), SHELL(v->cluster), open_flag(l),
           SHELL(journal_address(m, journal)));
 }
 
@@ -415,10 +422,10 @@ static void found_worker_trouble(struct cluster_survey *l, const struct rec_node
     if ((is_condemned || error == -ENOENT) && !n->capacity && !release_find(l->cli, NULL)) /* a pod formats its disks */
         found(l, HEALTH_WORKER_TROUBLE, n->address,
               "on " TEXT_FMT ": " TEXT_FMT "; no other disk is left. %s format the new one with "
-              "cv cluster init --cluster-id %s, then there: systemctl restart cv-worker",
+              "cv cluster init --cluster-id %s%s, then there: systemctl restart cv-worker",
               TEXT_ARG(n->address), TEXT_ARG(n->detail),
               is_condemned ? "Repair it, or replace it and" : "Mount it again. Only if the disk is lost,",
-              SHELL(*l->view.voters.cluster ? l->view.voters.cluster : "ID"));
+              SHELL(*l->view.voters.cluster ? l->view.voters.cluster : "ID"), open_flag(l));
     else
         found(l, HEALTH_WORKER_TROUBLE, n->address,
               "on " TEXT_FMT ": " TEXT_FMT "; %s, then there: systemctl restart cv-worker", TEXT_ARG(n->address),

@@ -145,4 +145,5 @@ has_written_files() { [ "$(find "$CLUSTER/worker/written" -type f | wc -l)" = "$
     ln -s refusing "odd/$(pid_of worker).disk"
     raised WORKER_TROUBLE
     jq -r .action problem.json | grep 'Input/output error.*replace it and format the new one'
+    run -1 grep -e --open problem.json # this cluster is closed
 }
