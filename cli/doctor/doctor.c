@@ -41,6 +41,12 @@ const struct config *doctor_config(struct doctor *d)
     return NULL;
 }
 
+void doctor_masters_refuse(struct doctor *d, const struct cluster_view *v)
+{
+    doctor_say(d, DOCTOR_WRONG, cli_hint(d->cli, v->refusal) ?: "cv health", "the masters cannot be asked: %s",
+               cv_error_text(v->refusal));
+}
+
 bool doctor_survey(struct doctor *d, struct cluster_survey *ret)
 {
     /* Allow a third of the remaining time for querying the masters, and another third for the journals. */

@@ -61,6 +61,9 @@ void doctor_say(struct doctor *d, enum doctor_state state, const char *action, c
 /* Reports that a node could not be reached for a test. */
 void doctor_node_unreachable(struct doctor *d, const char *node, int error);
 
+/* Reports that the masters could not be asked, as cluster_view_poll() has found. */
+void doctor_masters_refuse(struct doctor *d, const struct cluster_view *v);
+
 /* Returns the configuration, or reports a finding and returns NULL if it is invalid. */
 const struct config *doctor_config(struct doctor *d);
 

@@ -186,7 +186,9 @@ void doctor_check_buckets(struct doctor *d)
     struct msg_attachment_list_response list;
     if (!doctor_config(d))
         return;
-    if (!doctor_survey(d, &l) || !l.view.leader)
+    if (!doctor_survey(d, &l) && l.view.refusal)
+        return doctor_masters_refuse(d, &l.view);
+    if (!l.view.leader)
         return doctor_say(d, DOCTOR_WARNING, "cv cluster status", "not checked: only a leader knows them");
     struct question q = {.address = l.view.leader->address,
                          .type = MSG_attachment_list,

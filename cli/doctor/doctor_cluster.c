@@ -54,8 +54,7 @@ void doctor_check_masters(struct doctor *d)
     if (!doctor_config(d))
         return;
     if (cluster_view_poll(d->cli, POLL_MS, &v) != CLI_OK)
-        doctor_say(d, DOCTOR_WRONG, cli_hint(d->cli, v.refusal) ?: "cv health", "the masters cannot be asked: %s",
-                   cv_error_text(v.refusal));
+        doctor_masters_refuse(d, &v);
     else
         for (uint32_t i = 0; i < v.count; i++)
             check_master(d, &v, &v.list[i]);
@@ -85,8 +84,10 @@ void doctor_check_versions(struct doctor *d)
     struct rec_node_info n;
     for (size_t i = 0; i < array_size(programs); i++)
         check_program(d, programs[i]);
-    if (!doctor_config(d) || cluster_view_poll(d->cli, POLL_MS, &v) != CLI_OK)
+    if (!doctor_config(d))
         return;
+    if (cluster_view_poll(d->cli, POLL_MS, &v) != CLI_OK)
+        return doctor_masters_refuse(d, &v);
     for (uint32_t i = 0; i < v.count; i++)
         if (master_self(&v.list[i], &n) && !text_equal(n.version, TEXT(CV_VERSION)))
             doctor_say(d, DOCTOR_WARNING, "cv upgrade status", "master %s runs %.*s, this host has " CV_VERSION,

@@ -307,6 +307,8 @@ void doctor_check_network(struct doctor *d)
                    net.paths, net.slowest_us / 1000.0, net.least_mtu);
     check_rdma(d, net.nodes);
     check_zones(d);
-    if (!l.view.leader)
+    if (l.view.refusal)
+        doctor_masters_refuse(d, &l.view);
+    else if (!l.view.leader)
         doctor_say(d, DOCTOR_WARNING, "cv cluster status", "workers not checked: only a leader knows them");
 }

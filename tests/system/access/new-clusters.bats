@@ -28,6 +28,10 @@ first_and_other_host() {
     start_services
     run -1 from_elsewhere cv fs ls :/
     has CV_KEY_NEEDED
+    for check in network buckets versions; do
+        run -3 from_elsewhere cv doctor $check
+        has "the cluster is closed"
+    done
     cv health
 }
 
