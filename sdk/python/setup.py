@@ -14,7 +14,7 @@ ROOT = Path(__file__).resolve().parents[2]
 GIVEN = os.environ.get("CURVINE_LIB_DIR")  # with a libcurvine.a that is built already; the package then has no programs
 PROGRAMS = [] if GIVEN else [f"build/bin/{path.stem.replace('_', '-')}" for path in ROOT.glob("bin/*.c")]
 LIBRARY = f"{GIVEN or 'build/lib'}/libcurvine.a"
-STABLE_ABI = sys.version_info >= (3, 11) and not sysconfig.get_config_var("Py_GIL_DISABLED")  # see native.c
+STABLE_ABI = sys.version_info >= (3, 11) and not sysconfig.get_config_var("Py_GIL_DISABLED")  # see native.h
 if not (ROOT / "client/curvine.h").exists():
     raise SystemExit("curvine: build this package inside a clone of Curvine: pip install ./sdk/python")
 
@@ -47,10 +47,10 @@ setup(
     ext_modules=[
         Extension(
             "curvine._native",
-            ["src/native.c"],
+            sorted(map(str, Path("src/native").glob("*.c"))),
             py_limited_api=STABLE_ABI,
             include_dirs=[str(ROOT / "client")],
-            depends=[str(ROOT / LIBRARY)],
+            depends=[str(ROOT / LIBRARY), "src/native/native.h"],
             extra_objects=[str(ROOT / LIBRARY)],
             extra_compile_args=["-std=gnu2x", "-Wall", "-fvisibility=hidden"],
             extra_link_args=["-Wl,--exclude-libs,ALL", *field("client/curvine.pc.in", r"^Libs.private: (.*)").split()],
