@@ -234,6 +234,10 @@ enum curvine_list_flag {
     /* With attributes, and size 0 or at least 1024. data has a text for each entry, each with a zero at its end: the ETag of the
      * file's object in the bucket. It is empty if the master knows none, or the file has unsaved changes. */
     CURVINE_LIST_TAGS = 2,
+    /* With attributes, for a first page: only the names with a prefix are wanted, which may spare the listing of a large directory
+     * in its bucket. name is the prefix with its last byte lowered by one, filled up to 255 bytes with 0xff. Other names may
+     * follow those, and `end` may only mean that no more have the prefix. */
+    CURVINE_LIST_PREFIX = 4,
 };
 
 enum curvine_advice {

@@ -122,8 +122,9 @@ static struct import_facts facts_of(const struct import_directory *d, const stru
     const struct listing *l = d->listing;
     const enum ufs_directory kind = import_kind_of(d); /* call this first: it opens the store */
     const enum master_ufs_guess guess = master_ufs_guess(m->ufs, d->attachment);
-    const struct flat_page *p =
-        w->name.n ? import_flat_preview(&m->flat, d->attachment, import_prefix_of(d), 0, now) : NULL;
+    const struct flat_page *p = w->name.n || w->before_prefix.n
+                                    ? import_flat_preview(&m->flat, d->attachment, import_prefix_of(d), 0, now)
+                                    : NULL;
     const bool relists = !w->name.n && w->known && !l && guess != GUESS_NOTHING;
     return (struct import_facts){
         .now = now,
@@ -308,6 +309,8 @@ static void admit(struct import_directory *d, struct master_import_wait *w, uint
             d->listing->is_reported = true;
             m->reported[d->inode % array_size(m->reported)]++;
         }
+    } else if (plan.action == PLAN_PREFIX) {
+        import_prefix_request(d, w);
     } else {
         if (plan.action == PLAN_PREVIEW)
             import_lookup_preview(d);

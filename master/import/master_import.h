@@ -160,6 +160,9 @@ struct master_import_wait {
     bool for_time; /* all names are wanted only for the directory's time, as while a path is resolved */
     /* The wait ends with -EINPROGRESS once the first names are imported: see wire/early_page.h. */
     bool wants_early_page;
+    /* If not empty, the names with the prefix that follows this name will do: see wire/prefix_page.h. The wait may then
+     * end with -EINPROGRESS: only those are imported, or with -ERANGE: that takes the whole listing. */
+    struct text before_prefix;
     bool for_job;                 /* a job lists the directory, perhaps together with the directories before it */
     enum meta_sought sought;      /* what the caller expects the one name to be */
     uint32_t job_names;           /* how many names a job will look up here, including this one; 0: not given */

@@ -12,6 +12,7 @@
  *      master_import_listing.c    all names of a directory
  *      master_import_walk.c       flat listings ahead of a program that walks a tree
  *      master_import_date.c       the times of directories
+ *      master_import_prefix.c     the names with a prefix
  *      master_import_lookup.c     single names
  *      master_import_directory.c  directories, waiting requests, batches
  *      master_import_flat.c       keys of many directories, fetched ahead
@@ -111,6 +112,7 @@ struct import_lookup {
     bool beside;       /* a directory of the same name exists too */
     bool by_list;      /* the HEAD was refused, so op is a listing */
     bool other;        /* the lookup has not found the wanted name: it is gone, or the entry has another name */
+    bool of_prefix;    /* it has no name, and `op` fills `preview` with the keys that begin with `key` */
     struct ufs_entry found;
     struct buf extra;          /* storage for `found`: a symlink's target, or xattrs */
     struct flat_page *preview; /* the page of direct entries that `below` fills; may be NULL */
@@ -322,6 +324,10 @@ void import_date_request(struct import_directory *d, struct master_import_wait *
 /* Returns when the search that the request waits for has last received a page, or 0. */
 uint64_t import_date_progress_ns(const struct master_import_wait *w);
 void import_date_stop(struct master_import *m);
+
+/* --- master_import_prefix.c */
+/* Lets w wait for the names with its prefix. */
+void import_prefix_request(struct import_directory *d, struct master_import_wait *w);
 
 /* --- master_import_lookup.c */
 /* Creates a lookup without sending a request. Returns NULL without memory. */

@@ -64,7 +64,7 @@ void import_lookup_end(struct import_lookup *k, int result)
 
 void import_lookup_imported(struct import_lookup *k, int error)
 {
-    import_lookup_end(k, error == 0 && k->other ? -ENOENT : error);
+    import_lookup_end(k, error ?: k->of_prefix ? -EINPROGRESS : k->other ? -ENOENT : 0);
 }
 
 static int lookup_add(struct master_import_batch *b, struct text component, bool beside, const struct ufs_entry *e)

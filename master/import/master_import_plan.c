@@ -42,6 +42,8 @@
  * The attachment's top directory needs one LIST, for its time. In a read-only bucket, other calls send these requests:
  * - All names of a directory: a LIST for each 1,000 names, one after the other. A guess never replaces these LISTs. A
  *   preview does only if it has just been requested for the directory's time.
+ * - The names with a prefix, unless the directory is known to be small: a LIST of that prefix. Each earns its price as
+ *   credit, and once that would cover a guess, the whole directory is listed instead.
  * - A new name: nothing if the directory's fresh preview has it. Otherwise a HEAD of NAME and a LIST of NAME/, at the
  *   same time. If another name was missing within the last second, a fresh preview or flat page replaces that LIST.
  * - A new file that an SDK, the gateway or a job opens: as for a new name, but the LIST follows only if the HEAD finds
@@ -230,6 +232,19 @@ static enum import_action for_job(struct import_facts *f, const struct master_im
     return PLAN_GUESS_FOR_JOB;
 }
 
+/* Returns whether to list only the request's prefix, and counts that towards a listing of the whole directory. */
+static bool lists_prefix(struct import_facts *f, const struct master_import_wait *w)
+{
+    if (!w->before_prefix.n || !f->is_plain || f->freezes || f->has_page ||
+        (f->account.names < IMPORT_PAGE_KEYS && !is_of_unknown_size(f)))
+        return false;
+    add_credit(f, w, false);
+    if (has_earned_listing(f))
+        return false;
+    f->account.credit += IMPORT_PAGE_HEADS;
+    return true;
+}
+
 /* Returns whether the request needs the directory only to resolve a path through it. No HEAD can confirm the time of a
  * directory, so paths in random order would cost a LIST each. */
 static bool is_on_path(const struct import_facts *f, const struct master_import_wait *w)
@@ -278,10 +293,12 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
                                           (f->guess == GUESS_LISTED && (a->listed || w->listed_ns || needs_all)));
     if (f->kind != UFS_CHANGING)
         return f->kind == UFS_FINAL ? PLAN_LIST : PLAN_LOOKUP;
-    if (w->name.n && f->preview_ns && !a->listed) {
+    if ((w->name.n || w->before_prefix.n) && f->preview_ns && !a->listed) {
         a->previewed_ns = max(a->previewed_ns, f->preview_ns);
         a->names = max(a->names, f->preview_names);
     }
+    if (lists_prefix(f, w))
+        return PLAN_PREFIX;
     const bool is_small = a->names < IMPORT_PAGE_KEYS;
     /* Without speculative listings, list only if all names are needed or lookups come in a burst. In a bucket, a burst
      * justifies only a listing of one page, and only if it does not send a HEAD for each subdirectory every time. */

@@ -56,6 +56,7 @@ struct import_plan {
     enum import_action {
         PLAN_LOOKUP,           /* look up the one name, if a request waits */
         PLAN_PREVIEW,          /* request the directory's first page (its preview), and search that first */
+        PLAN_PREFIX,           /* list only the names with the request's prefix */
         PLAN_JOIN,             /* wait for the running listing */
         PLAN_LIST,             /* wait for all names; a running speculative listing becomes the real one */
         PLAN_GUESS,            /* begin a speculative listing, and wait for its first page */

@@ -8,6 +8,15 @@
 #include "meta/meta_staleness.h"
 #include "wire/early_page.h"
 #include "wire/meta_flags.h"
+#include "wire/prefix_page.h"
+
+static struct text before_prefix_of(const struct meta_request *q)
+{
+    const uint32_t flags = q->type == MSG_readdir ? q->message.readdir.flags : 0;
+    return flags & READDIR_PREFIX && flags & READDIR_ATTR && !(flags & READDIR_PREFIX_QUERIED)
+               ? q->message.readdir.after
+               : TEXT("");
+}
 
 struct master_import_wait master_import_wait_of(const struct meta_request *q, uint64_t received_ns)
 {
@@ -32,7 +41,9 @@ struct master_import_wait master_import_wait_of(const struct meta_request *q, ui
         .job_names =
             u->sought != SOUGHT_ANY && u->serves_ns ? q->message.head.job_names : 0, /* only for a path's last name */
         .in_tree = u->in_tree,
-        .wants_early_page = q->type == MSG_readdir && q->message.readdir.flags & READDIR_EARLY && !u->known,
+        .wants_early_page =
+            q->type == MSG_readdir && q->message.readdir.flags & READDIR_EARLY && !u->known && !before_prefix_of(q).n,
+        .before_prefix = before_prefix_of(q),
         .for_job = q->type == MSG_readdir && q->message.head.flags & OP_FRESH,
         .for_time = q->type == MSG_lookup || q->type == MSG_getattr,
     };
@@ -40,6 +51,13 @@ struct master_import_wait master_import_wait_of(const struct meta_request *q, ui
 
 int master_import_outcome(struct master_import *m, const struct master_import_wait *w, struct meta_request *q)
 {
+    if (w->before_prefix.n && (w->result == -EINPROGRESS || w->result == -ERANGE)) {
+        q->message.readdir.flags |= READDIR_PREFIX_QUERIED;
+        q->unlisted.name = w->before_prefix;
+        if (w->result == -EINPROGRESS)
+            meta_unlisted_requested(q);
+        return 0;
+    }
     if (w->wants_early_page && w->result == -EINPROGRESS) {
         q->message.readdir.flags = (q->message.readdir.flags & ~READDIR_EARLY) | READDIR_EARLY_IMPORTED;
         return 0;

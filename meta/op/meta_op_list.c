@@ -21,6 +21,7 @@
 #include "wire/listed_layout.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
+#include "wire/prefix_page.h"
 
 #define ENTRIES_MAX  4096u
 #define ENTRIES_PAGE 1024u
@@ -35,8 +36,10 @@
 struct listing {
     struct run *u;
     bool attrs, tags, layouts, missing, full;
-    const struct meta_inode *early; /* the directory, if this is an early page */
-    bool doubtful;                  /* the early page has a name that only the whole listing can confirm */
+    struct text prefix; /* the page ends before the first name that lacks it */
+    bool is_past_prefix;
+    const struct meta_inode *early; /* the directory, if the page is made without the whole listing */
+    bool doubtful;                  /* such a page has a name that only the whole listing can confirm */
     const struct meta_inode *dir;   /* the directory; its strings are not valid */
     struct buf *due;                /* the subdirectories whose times must be searched */
     uint32_t scans;
@@ -80,7 +83,8 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
     struct rec_dir_entry e = {.inode = child, .type = type, .name = name};
     struct meta_inode i;
     uint32_t bytes = 4 + (uint32_t)wire_size(rec_dir_entry_desc(), &e);
-    if (l->count == l->entries_max || l->scans == SCANS_MAX ||
+    l->is_past_prefix = name.n < l->prefix.n || !text_equal((struct text){name.p, l->prefix.n}, l->prefix);
+    if (l->is_past_prefix || l->count == l->entries_max || l->scans == SCANS_MAX ||
         l->used + bytes + (l->tags ? META_ETAG_MAX : 0) > l->bytes_max) {
         l->full = true;
         return 0;
@@ -211,6 +215,30 @@ static int list_early_page(struct listing *l, struct meta_inode *dir)
     return r;
 }
 
+/* Lists the names with a prefix, for which the store has just been queried. Errors: -ENODATA as list_early_page(). */
+static int list_prefix_page(struct listing *l, struct meta_inode *dir)
+{
+    struct listing part = *l;
+    part.early = dir;
+    l->u->q->data.n = 0;
+    const int r = list_page(&part, dir, l->u->q->message.readdir.after);
+    if (r == 0 && (part.doubtful || (part.full && !part.is_past_prefix)))
+        return read_inode(l->u, dir->id, dir) ?: -ENODATA;
+    *l = part;
+    return r;
+}
+
+static int list_names(struct listing *l, struct meta_inode *dir)
+{
+    struct meta_request *q = l->u->q;
+    const struct text after = q->message.readdir.after;
+    const int r = require_listing(l->u, dir, !after.n || l->prefix.n);
+    if (r != -CV_NOT_LISTED || !l->prefix.n || !has_response(q, q->unlisted.question, after))
+        return r ?: list_page(l, dir, after);
+    const int result = read_inode(l->u, dir->id, dir) ?: list_prefix_page(l, dir);
+    return result == -ENODATA ? require_listing(l->u, dir, true) : result;
+}
+
 int op_readdir(struct run *u)
 {
     const struct msg_readdir *msg = &u->q->message.readdir;
@@ -234,14 +262,16 @@ int op_readdir(struct run *u)
         r = -EINVAL;
     if (r < 0)
         return r;
+    char prefix[META_NAME_MAX];
+    l.prefix = prefix_page_prefix(msg->flags & READDIR_PREFIX ? msg->after : TEXT(""), prefix);
     r = list_early_page(&l, &dir);
     if (r == -ENODATA)
-        r = require_listing(u, &dir, !msg->after.n) ?: list_page(&l, &dir, msg->after);
+        r = list_names(&l, &dir);
     r = r ?: require_dates(u, &dir, &due);
     if (r < 0)
         return r;
     a->entries = wire_list_of(&u->q->data, l.count);
-    a->end = !l.full;
+    a->end = !l.full || l.is_past_prefix;
     a->parent = dir.parent;
     a->change = dir.change;
     a->lease_ms = lease_ms(u);

@@ -270,6 +270,18 @@ def test_a_glob_lists_only_the_names_with_its_start(home, cvfs):
     assert min(cost(f"{home}/b*") for _ in range(3)) <= cost(f"{home}/*") - 2
 
 
+def test_a_glob_asks_a_large_bucket_only_for_its_start(home, cvfs, bucket):
+    for number in range(1100):
+        bucket.put(f"logs/day-{number}", b"")
+    bucket.put("logs/day-77.d/below", b"")
+    curvine.attach(bucket.url, f"{home}/b", params=bucket.params)
+    names = cvfs.glob(f"{home}/b/logs/day-77*")
+    assert [name.rpartition("-")[2] for name in names] == ["77", "77.d", *map(str, range(770, 780))] and cvfs.isdir(names[1])
+    bucket.put("logs/later", b"")  # a listing of the whole directory would hide it
+    assert cvfs.glob(f"{home}/b/logs/l*") == [f"{home}/b/logs/later"]
+    assert len(cvfs.glob(f"{home}/b/logs/day*")) == 1101
+
+
 def test_unpickled_objects_and_file_systems_share_a_session(home, cvfs):
     cvfs.pipe(f"{home}/f", b"x")
     client = curvine.Client(timeout=28)

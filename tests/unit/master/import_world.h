@@ -16,6 +16,7 @@
 #include "tests/unit/meta/meta_forgetter.h"
 #include "ufs/web/ufs_web.h"
 #include "wire/objects.h"
+#include "wire/prefix_page.h"
 #include "base/bytes.h"
 
 #define PROGRAMS_MAX 32
@@ -36,7 +37,14 @@ static enum mutant {
     MUTANTS
 } mutant;
 
-enum act { STAT, OPEN, SCAN, MAKE, REMOVE };
+enum act {
+    STAT,
+    OPEN,
+    SCAN,
+    GLOB,
+    MAKE,
+    REMOVE
+}; /* GLOB scans the names that differ from its key only in the last byte */
 
 /* A program makes one call by path after the other, as a mount does: a look-up of the directory, and then what it wants there. */
 struct program {
@@ -200,11 +208,16 @@ static void end_act(struct program *p, int result)
         p->then(p);
 }
 
+static bool is_scanned(const struct program *p, const struct key *k)
+{
+    return p->act == GLOB ? strncmp(k->text, p->key->text, strlen(p->key->text) - 1) == 0
+                          : text_equal(directory_of(k), directory_of(p->key));
+}
+
 /* The scan has passed the keys before `name`. NULL: all of its directory. */
 static void pass_keys(struct program *p, const struct text *name)
 {
-    const struct text directory = directory_of(p->key);
-    for (; p->next < bucket.count && text_equal(directory_of(&bucket.keys[p->next]), directory); p->next++) {
+    for (; p->next < bucket.count && is_scanned(p, &bucket.keys[p->next]); p->next++) {
         const struct key *k = &bucket.keys[p->next];
         if (name && text_equal(text_of(name_of(k)), *name)) {
             p->next++;
@@ -234,9 +247,9 @@ static void take_answer(struct program *p, int r)
         hold(p->directory);
         return begin_call(p);
     }
-    if (!p->directory || p->act == SCAN)
+    if (!p->directory || p->act == SCAN || p->act == GLOB)
         expect(r != -ENOENT, "%s: its directory is missing", p->key->text);
-    if (r == 0 && p->act == SCAN) {
+    if (r == 0 && (p->act == SCAN || p->act == GLOB)) {
         rec_for_each (dir_entry, e, &a->readdir.entries) {
             pass_keys(p, &e.name);
             snprintf(p->after, sizeof(p->after), TEXT_FMT, TEXT_ARG(e.name));
@@ -289,7 +302,8 @@ static void wait_ended(struct loop_job *job)
     const int r = world.core.leading ? master_import_outcome(world.import, &p->wait, &p->q) : -CV_NOT_LEADER;
     if (r == -CV_STORE_WORKS && mutant != progress_not_told)
         p->deadline_ns = sim.now + world.timeout_ns;
-    if (r == 0 && p->wait.result < 0 && p->wait.result != -ENOENT) {
+    const bool of_prefix = p->wait.result == -EINPROGRESS || p->wait.result == -ERANGE;
+    if (r == 0 && p->wait.result < 0 && p->wait.result != -ENOENT && !of_prefix) {
         p->stale = true;
         world.stale_responses++;
     }
@@ -324,11 +338,14 @@ static void send_call(struct loop_timer *timer)
         head.slot = (uint32_t)(p - world.programs) + 1;
         head.sequence = p->sequence;
     }
-    const uint16_t type = act == SCAN ? MSG_readdir : act == MAKE ? MSG_mknod : act == REMOVE ? MSG_unlink : MSG_lookup;
-    const union meta_message m = act == SCAN   ? (union meta_message){.readdir = {head, parent, text_of(p->after), 500}}
-                                 : act == MAKE ? (union meta_message){.mknod = {head, parent, name, S_IFREG | 0644}}
-                                 : act == REMOVE ? (union meta_message){.unlink = {head, parent, name}}
-                                                 : (union meta_message){.lookup = {head, parent, name}};
+    const uint32_t flags = strchr(p->after, 0xff) ? READDIR_ATTR | READDIR_PREFIX : 0;
+    const bool lists = act == SCAN || act == GLOB;
+    const uint16_t type = lists ? MSG_readdir : act == MAKE ? MSG_mknod : act == REMOVE ? MSG_unlink : MSG_lookup;
+    const union meta_message m =
+        lists           ? (union meta_message){.readdir = {head, parent, text_of(p->after), 500, .flags = flags}}
+        : act == MAKE   ? (union meta_message){.mknod = {head, parent, name, S_IFREG | 0644}}
+        : act == REMOVE ? (union meta_message){.unlink = {head, parent, name}}
+                        : (union meta_message){.lookup = {head, parent, name}};
     p->body.n = 0;
     ck_ok(wire_encode(message_desc(type), &m, &p->body));
     meta_request_reset(&p->q);
@@ -351,12 +368,17 @@ static void begin_act(struct program *p, enum act act, struct key *key)
     char first[24];
     ck_assert(key && !p->busy);
     snprintf(first, sizeof(first), TEXT_FMT "/", TEXT_ARG(directory_of(key)));
+    p->after[0] = '\0';
+    if (act == GLOB) {
+        const int n = (int)strlen(name_of(key)) - 2;
+        snprintf(first, sizeof(first), "%.*s", (int)strlen(key->text) - 1, key->text);
+        snprintf(p->after, sizeof(p->after), "%.*s%c\xff", n, name_of(key), name_of(key)[n] - 1);
+    }
     p->act = act;
     p->key = key;
     p->next = key_seek(first);
     p->act_ns = sim.now;
     p->directory = 0;
-    p->after[0] = '\0';
     p->busy = true;
     p->stale = p->waited = false;
     begin_call(p);

@@ -185,6 +185,30 @@ TEST_TIMEOUT(a_slow_listing_is_renewed_in_time, 60)
     ck_assert_str_eq(early_renewal(), "");
 }
 
+TEST_TIMEOUT(a_glob_lists_its_prefix_until_the_whole_directory_is_cheaper, 60)
+{
+    world_begin((struct setting){.staleness_s = 60});
+    bucket_fill("large", 10000);
+    key_change(key_find("large/f07771"), false);
+    act_on(GLOB, "large", 7770);
+    expect_requests("the directory, and a prefix", 1, 2);
+    key_change(key_find("large/f07771"), true);
+    sim_pass(61000);
+    act_on(GLOB, "large", 7770);
+    expect_requests("a new name", 1, 1);
+    for (uint32_t i = 0; i < 100; i++)
+        act_on(GLOB, "large", i * 100);
+    expect_requests("many prefixes", 0, 5 + 10);
+    key_change(key_find("large/f00003"), true);
+    key_change(key_find("large/f00013"), false);
+    sim_pass(200000);
+    act_on(GLOB, "large", 0);
+    expect_requests("an expired listing", 1, 1);
+    act_on(GLOB, "large", 10);
+    expect_requests("a name that is gone", 0, 1 + 10);
+    ck_assert_str_eq(world_end(), "");
+}
+
 /* ---- the schedules of docs/internals/listings.md ---- */
 
 /*
@@ -364,7 +388,7 @@ static bool may_change(const struct key *k)
 static void act_at_random(struct loop_timer *timer)
 {
     struct key *k = any_key();
-    const enum act what = mix.is_fs && may_change(k) ? below(REMOVE + 1) : below(8) ? below(SCAN) : SCAN;
+    const enum act what = mix.is_fs && may_change(k) ? below(REMOVE + 1) : below(8) ? below(SCAN) : SCAN + below(2);
     if (!below(20))
         mix.favourite = below(bucket.count);
     if (!mix.ends)

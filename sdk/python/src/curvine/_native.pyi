@@ -41,6 +41,8 @@ FILL_TICKETS: int
 MOUNT_PATHS: int
 GUARD_TOP: int
 READLINK: int
+LIST_ATTRS: int
+LIST_PREFIX: int
 
 def memory_file() -> int: ...
 def mount_path(path: str, /) -> str | None: ...

@@ -147,10 +147,12 @@ def _entries(handle: Handle, path: str, shown: str | None = None, prefix: str = 
     entries: list[tuple[str, Attr]] = []
     start, first = (shown or path).rstrip("/"), os.fsencode(prefix)
     after: str | bytes = (first[:-1] + bytes([first[-1] - 1]).strip(b"\0")).ljust(255 * (first[-1] > 1), b"\xff")[:255] if first else ""
-    end = False
+    end, of_prefix = False, len(after) == 255
     while not end:
-        request = Request(handle, native.READDIR, path, path_flags=native.FOLLOW, name=after, max=512, size=256 << 10, flags=1)
+        request = Request(handle, native.READDIR, path, path_flags=native.FOLLOW, name=after, max=1024 if of_prefix else 512, size=256 << 10,
+                          flags=native.LIST_ATTRS | native.LIST_PREFIX * of_prefix)
         page, end = (yield from ask(request)).page()
+        of_prefix = False
         for after, fields in page:
             if after.startswith(prefix):
                 entries.append((f"{start}/{after}", Attr(*fields)))
