@@ -358,7 +358,22 @@ class _CachedRaw(io.RawIOBase):
         return len(data)
 
 
-class Compressed(io.BufferedIOBase):
+class _Layer(io.IOBase):
+    """The top layer of a file that is being written. It tells the file how the writing has ended."""
+
+    _file: CurvineFile
+
+    def commit(self) -> None:
+        self._file._earlier_error = sys.exc_info()[1]
+        self.close()
+        self._file.commit()
+
+    def __exit__(self, kind: type[BaseException] | None, *rest: Any) -> None:
+        self._file._has_failed |= kind is not None
+        self.close()
+
+
+class Compressed(_Layer, io.BufferedIOBase):
     """Compresses into a file, and closes that, too. fsspec's compressors leave that to a destructor, which cannot raise."""
 
     def __init__(self, file: CurvineFile, compressor: Any) -> None:
@@ -387,27 +402,9 @@ class Compressed(io.BufferedIOBase):
             finally:
                 super().close()
 
-    def commit(self) -> None:
-        self._file._earlier_error = sys.exc_info()[1]
-        self.close()
-        self._file.commit()
 
-    def __exit__(self, kind: type[BaseException] | None, *rest: Any) -> None:
-        self._file._has_failed |= kind is not None
-        self.close()
-
-
-class Text(io.TextIOWrapper):
-    _file: CurvineFile
-
-    def commit(self) -> None:
-        self._file._earlier_error = sys.exc_info()[1]
-        self.close()
-        self._file.commit()
-
-    def __exit__(self, kind: type[BaseException] | None, *rest: Any) -> None:
-        self._file._has_failed |= kind is not None
-        self.close()
+class Text(_Layer, io.TextIOWrapper):
+    pass
 
 
 def above(file: CurvineFile, inner: object, outer: Any) -> Any:
