@@ -44,6 +44,58 @@ def test_a_failed_write_leaves_no_fragment(home: str, cvfs: Any, way: Way) -> No
     assert cvfs.cat(f"{home}/old") not in (b"good", b"")
 
 
+@pytest.mark.parametrize("cache", ["simplecache", "filecache"])
+@pytest.mark.parametrize("way", ["fsspec.open", "text in gzip", "open_files", "fs.open"])
+def test_a_failed_write_through_a_cache_keeps_the_old_file(home: str, cvfs: Any, caplog: Any, cache: str, way: str) -> None:
+    def opened(name: str) -> Any:
+        url = f"{cache}::cv:/{home}/{name}"
+        if way == "fs.open":
+            fs, path = fsspec.url_to_fs(url)
+            return fs.open(path, "wb")
+        return (fsspec.open_files([url], "wb") if way == "open_files" else fsspec.open(url, "wb") if way == "fsspec.open" else
+                fsspec.open(url, "wt", compression="gzip"))
+
+    cvfs.pipe(f"{home}/old", b"good")
+    with pytest.raises(KeyError), opened("old") as file:
+        write(file)
+        raise KeyError
+    with fsspec.open(f"{cache}::cv:/{home}/old") as file:
+        assert file.read() == cvfs.cat(f"{home}/old") == b"good"
+    assert "old is not replaced" in caplog.text
+    with opened("old") as file:
+        write(file)
+    assert cvfs.cat(f"{home}/old") not in (b"good", b"")
+
+
+def test_a_handler_saves_by_put_and_learns_that_a_cache_cannot_replace(home: str, cvfs: Any, python: Any, tmp_path: Any) -> None:
+    cvfs.pipe({f"{home}/put": b"old", f"{home}/cached": b"old"})
+    (tmp_path / "put").write_bytes(b"new")
+    child = python("""if True:
+        import fsspec, sys
+        try:
+            sys.exit(0)
+        finally:
+            fsspec.filesystem("cv").put([sys.argv[2]], [sys.argv[1] + "/put"])
+            for name in "new", "cached":
+                with fsspec.open(f"simplecache::cv:/{sys.argv[1]}/{name}", "wb") as file:
+                    file.write(b"new")
+        """, home, tmp_path / "put")
+    assert child.returncode == 1 and "open it without simplecache::" in child.stderr
+    assert cvfs.cat(f"{home}/*") == {f"{home}/put": b"new", f"{home}/new": b"new", f"{home}/cached": b"old"}
+
+
+@pytest.mark.parametrize("mode, data", [("wb", b"new"), ("w", "new")])
+def test_a_dropped_file_replaces_the_old_one_unless_it_is_empty(home: str, cvfs: Any, caplog: Any, mode: str, data: Any) -> None:
+    cvfs.pipe(f"{home}/f", b"good")
+    try:
+        cvfs.open(f"{home}/f", mode).write({}["missing"])
+    except KeyError:
+        pass
+    assert cvfs.cat(f"{home}/f") == b"good" and "f is not replaced" in caplog.text
+    cvfs.open(f"{home}/f", mode).write(data)
+    assert cvfs.cat(f"{home}/f") == b"new" and "Only a with block" in caplog.text
+
+
 @pytest.mark.parametrize("name", ["f.csv", "f.csv.gz"])
 def test_pandas_fails_in_the_middle(home: str, cvfs: Any, name: str) -> None:
     class Unprintable:

@@ -43,7 +43,7 @@ class CurvineFile(AbstractBufferedFile):  # type: ignore[misc]
         self._raw, self._io = raw, _file.buffered(raw)
         self._cache: Any = None
         self._is_draft = raw._unpublished
-        self._has_failed = False
+        self._has_failed = self._is_dropped = False
         self._at_exit: Request | None = None
         self._has_own_layer = False
         if raw._writes:
@@ -182,7 +182,7 @@ class CurvineFile(AbstractBufferedFile):  # type: ignore[misc]
     def _is_fragment(self) -> bool:
         """A wrapper flushes before it closes. A bare close() may also be the program's own, in a handler: that keeps a new file."""
         if self._has_failed or (error := self._new_error()) is None:
-            return self._has_failed
+            return self._has_failed or self._is_dropped_too_early()
         if not self._flushed_in_error and isinstance(error, (StopIteration, StopAsyncIteration)):
             return False
         if not self._flushed_in_error and not self._raw._replaces:
@@ -190,6 +190,16 @@ class CurvineFile(AbstractBufferedFile):  # type: ignore[misc]
         say = log.info if self._flushed_in_error and self._raw._replaces else log.warning
         say("%s is not saved, because it was closed after %r. To save it anyway, call commit() on it", self.name, error)
         return True
+
+    def _is_dropped_too_early(self) -> bool:
+        """Nothing tells whether a program was done with the file that it drops. open(...).write(f()) drops it empty if f() raises."""
+        if not self._is_dropped or not self._raw._replaces:
+            return False
+        if self.size:
+            log.warning("%s is replaced by a file that was not closed. Only a with block keeps the old file after a failure", self.name)
+        else:
+            log.warning("%s is not replaced, because the new file was dropped while it was empty. Use a with block", self.name)
+        return not self.size
 
     def close(self) -> None:
         if self.closed or getattr(self, "_unclosable", False):
@@ -250,9 +260,14 @@ class CurvineFile(AbstractBufferedFile):  # type: ignore[misc]
         if self._at_exit:  # it stays open for the wrappers that are collected with it
             self._at_exit.set_complete(not self._has_failed)
         elif self.autocommit:
+            self._dealloc_warn(self)
             self.close()
         else:
             self.discard()
+
+    def _dealloc_warn(self, source: object) -> None:
+        """The layers of io call this when their destructor is about to close the file."""
+        self._is_dropped = True
 
     def _leave_to_exit(self) -> None:
         """Destructors of wrappers may still write, in any order. So from here on nothing is buffered, and the library publishes last."""

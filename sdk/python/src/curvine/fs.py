@@ -5,7 +5,9 @@ import difflib
 import errno
 import os
 import re
+import sys
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from datetime import datetime, timezone
 from functools import partial
 from glob import has_magic
@@ -16,12 +18,13 @@ from fsspec.asyn import AsyncFileSystem, get_loop
 from fsspec.callbacks import DEFAULT_CALLBACK
 from fsspec.compression import compr
 from fsspec.core import get_compression
+from fsspec.implementations.cache_mapper import HashCacheMapper
 from fsspec.spec import AbstractFileSystem
 
 from . import _client, _fs_file, _operations as operations
 from ._client import Client, Counters
 from ._drive import Operation, in_loop, wait, wait_all
-from ._file import RawFile
+from ._file import RawFile, log
 from ._fs_file import CurvineFile
 from ._native import Handle
 from ._operations import Info
@@ -428,11 +431,31 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
                 yield from operations.upload(handle, local, path, kwargs.get("mode") == "create", child)
             callback.relative_update(1)
 
+        self._refuse_failed_copies(lpath, rpath)
         if self._intrans:
             return super().put(lpath, rpath, recursive, callback, maxdepth, **kwargs)  # type: ignore[no-any-return]
         pairs = self._plan("put", lpath, rpath, recursive=recursive, maxdepth=maxdepth)
         callback.set_size(len(pairs))
         _raise_first(self._transfer(pairs, upload))
+
+    def _refuse_failed_copies(self, lpath: Any, rpath: Any) -> None:
+        """simplecache and filecache put their local copy however its with block has ended. Only its name tells such a copy.
+
+        As in CurvineFile.close(), the exception that is being handled is the one sign of a failure. It may also be older than
+        the file, so the refusal must raise. Raising that same exception keeps the program's handlers working.
+        """
+        if (error := sys.exc_info()[1]) is None:
+            return
+        pairs = zip(lpath, rpath) if isinstance(lpath, list) and isinstance(rpath, list) else [(lpath, rpath)]
+        refused = {local: path for local, path in pairs if isinstance(local, str) and isinstance(path, str)
+                   and os.path.basename(local) == HashCacheMapper()(path) and self.isfile(path)}
+        for local, path in refused.items():
+            with suppress(FileNotFoundError):
+                os.remove(local)  # or the cache would serve it
+            log.error("%s is not replaced, because a cache has closed it after %r. To save a file while an exception is handled, "
+                      "open it without simplecache:: or filecache::", path, error)
+        if refused:
+            raise SystemExit(error.code or 1) if isinstance(error, SystemExit) else error
 
 
 class _Plan(CurvineFileSystem):
