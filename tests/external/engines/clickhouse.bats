@@ -8,7 +8,7 @@ load engines
 
 # Each bucket has its own database. With "last", only the query at the end runs.
 sql() { # BUCKET HEADING [last]
-    section clickhouse "$2" | sed -n '/^```sql/,/^```$/{/^```/!p}' | sed "${3:+\$!d}" |
+    section clickhouse "$2" | sed -n '/^```sql/,/^```$/{/^```/!p}' | sed "${3:+/^SELECT/,\$!d}" |
         sed "s|http://GATEWAY/BUCKET|$AWS_ENDPOINT_URL/$1|; s|SECRET|$AWS_SECRET_ACCESS_KEY|; s|KEY_ID|$AWS_ACCESS_KEY_ID|" |
         engine_python "$BATS_TEST_DIRNAME/sql.py" clickhouse "$PWD/$1.database"
 }
