@@ -61,6 +61,13 @@ static void clear_line(struct progress *p)
     p->shown = false;
 }
 
+/* In YAML, each line of JSON is an item of a list. */
+static void begin_event(const struct progress *p, FILE *to)
+{
+    if (p->cli->form == OUT_AS_YAML)
+        fputs("- ", to);
+}
+
 static void show(struct progress *p)
 {
     struct buf line cleanup(buf_fini) = {0};
@@ -74,6 +81,7 @@ static void show(struct progress *p)
         fprintf(p->to, "\r%.*s\033[K", (int)line.n, (char *)line.p);
         p->shown = true;
     } else {
+        begin_event(p, p->to);
         fprintf(p->to, "%.*s\n", (int)line.n, (char *)line.p);
     }
     fflush(p->to);
@@ -121,8 +129,10 @@ static void fail_json(struct progress *p, int r, const char *path, const char *w
     e = e ? e : buf_printf(&line, ", \"error\": \"%s\", \"reason\": ", failure_name(r));
     e = e ? e : json_write_text(&line, why);
     e = e ? e : buf_printf(&line, "}\n");
-    if (e == 0)
-        fwrite(line.p, 1, line.n, p->to);
+    if (e != 0)
+        return;
+    begin_event(p, p->to);
+    fwrite(line.p, 1, line.n, p->to);
 }
 
 static void fail_line(struct progress *p, int r, const char *path, const char *why)
@@ -158,6 +168,7 @@ __attribute__((format(printf, 3, 0))) static void print_line(struct progress *p,
 {
     pthread_mutex_lock(&p->mutex);
     clear_line(p);
+    begin_event(p, to);
     vfprintf(to, format, args);
     fputc('\n', to);
     fflush(to);
@@ -187,6 +198,7 @@ static void summary_interrupted(struct progress *p, const struct progress_view *
     char bytes[24], total[24], took[32];
     const char *more = v->counted ? "" : "+"; /* "+" marks incomplete totals */
     if (p->form == PROGRESS_JSON) {
+        begin_event(p, p->summary_to);
         fprintf(
             p->summary_to,
             "{\"event\": \"interrupted\", \"verb\": \"%s\", \"files\": %llu, \"files_total\": %llu, \"bytes\": %llu, "
@@ -215,6 +227,7 @@ static void summary(struct progress *p)
     }
     uint64_t per_second = (uint64_t)((double)v.bytes * 1000 / (double)max(v.elapsed_ms, (uint64_t)1));
     if (p->form == PROGRESS_JSON) {
+        begin_event(p, p->summary_to);
         fprintf(p->summary_to,
                 "{\"event\": \"done\", \"verb\": \"%s\", \"files\": %llu, \"bytes\": %llu, \"failed\": %llu, "
                 "\"elapsed_ms\": %llu, \"bytes_per_second\": %llu}\n",
@@ -250,7 +263,7 @@ void progress_start(struct progress *p, struct cli *cli, const char *verb, FILE 
     p->verb = verb;
     p->summary_to = summary_to ? summary_to : stdout;
     bool terminal = isatty(STDERR_FILENO) && term && strcmp(term, "dumb") != 0;
-    p->form = cli->form == OUT_AS_JSON ? PROGRESS_JSON : terminal ? PROGRESS_LIVE : PROGRESS_LINES;
+    p->form = cli->form >= OUT_AS_JSON ? PROGRESS_JSON : terminal ? PROGRESS_LIVE : PROGRESS_LINES;
     p->to = p->form == PROGRESS_JSON ? p->summary_to : stderr;
     p->style.utf8 = strcmp(nl_langinfo(CODESET), "UTF-8") == 0;
     const char *no_colour = getenv("NO_COLOR");

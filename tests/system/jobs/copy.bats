@@ -186,3 +186,15 @@ begin_upload() {
     run -1 c jobs watch "$id"
     [ "$(job "$id" '[.files, .failures[].error]')" = '[22,"ENAMETOOLONG"]' ]
 }
+
+@test "with -o yaml, the plan, the failures and the summary of a copy are the items of a list" {
+    jobs_up
+    mkdir src
+    echo text >src/file
+    ln -s file src/link
+    events() { sed 's/^- //; t; s/.*/no item/' printed | jq -r .event | grep -vx progress | sort -u | xargs; }
+    c copy "file://$PWD/src" :/to --exclude link --dry-run -o yaml >printed
+    [ "$(events)" = "done planned" ]
+    c copy "file://$PWD/src" :/to -o yaml >printed || true
+    [ "$(events)" = "done failed" ]
+}
