@@ -70,7 +70,8 @@ open_since_before() {
     rm /var/lib/curvine/*/first-access # as 0.7 formats
     start_services
     run -3 cv health
-    has OPEN_TO_NETWORK
+    advice_for() { { cv health --json || :; } | jq -r --arg code "$1" '.. | select(.code? == $code).action'; }
+    advice_for OPEN_TO_NETWORK | grep "cv auth open"
     until_ok 30 is_counted 1
     cv auth open
     cv health
