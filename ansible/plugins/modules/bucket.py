@@ -18,7 +18,11 @@ author: The Curvine authors
 options:
   path: {description: Such as C(/data)., type: str, required: true}
   uri: {description: Such as C(s3://bucket/prefix). None with mode C(scratch)., type: str}
-  mode: {description: As for C(cv mount)., type: str, default: cache, choices: [cache, fs, scratch]}
+  mode:
+    description: As for C(cv mount). C(cache) attaches read-only, and accepts an attachment that is C(rw).
+    type: str
+    default: cache
+    choices: [read-only, rw, fs, scratch, cache]
   params: {description: Parameters as for C(cv mount). An empty value restores the default., type: dict, default: {}}
   secrets: {description: Parameters that no log may show., type: dict, default: {}}
   flags: {description: More options for C(cv mount). They apply only when the bucket is attached., type: list, elements: str, default: []}
@@ -45,8 +49,13 @@ def attach(host: Host, path: str, uri: str, mode: str, lines: str, flags: list[s
     host.cv('mount', *([uri] if uri else []), path, '--mode', mode, *flags, *(FROM_STDIN if lines else ()), stdin=lines)
 
 
+def has_mode(shown: str, mode: str) -> bool:
+    """The JSON of cv mount calls mode rw just "cache"."""
+    return shown == 'cache' if mode == 'rw' else mode in shown.split(', ')
+
+
 def update(host: Host, found: dict, uri: str, mode: str, lines: str) -> bool:
-    if found['where'].rstrip('/') != (uri or '-').rstrip('/') or found['mode'].split(',')[0] != mode:
+    if found['where'].rstrip('/') != (uri or '-').rstrip('/') or not has_mode(found['mode'], mode):
         raise Failed(f"{found['path']} is {found['where']} in mode {found['mode']}: detach it first, with state: absent")
     if not lines:
         return False
@@ -88,7 +97,7 @@ if __name__ == '__main__':
     run_module(AnsibleModule({
         'path': {'required': True},
         'uri': {},
-        'mode': {'default': 'cache', 'choices': ['cache', 'fs', 'scratch']},
+        'mode': {'default': 'cache', 'choices': ['read-only', 'rw', 'fs', 'scratch', 'cache']},
         'params': {'type': 'dict', 'default': {}},
         'secrets': {'type': 'dict', 'default': {}, 'no_log': True},
         'flags': {'type': 'list', 'elements': 'str', 'default': []},

@@ -36,3 +36,15 @@ END
         </dev/null >play.log 2>&1 3>&- || { cat play.log; false; }
     [ "$(ls $wants)" = other.service ]
 }
+
+@test "the module for buckets knows an attachment by the name of its mode" {
+    command -v ansible >/dev/null || skip "needs ansible"
+    mkdir -p ansible_collections/curvine
+    cp -r "$CV_ROOT/ansible" ansible_collections/curvine/cluster
+    /usr/bin/python3 - <<'END'
+from ansible_collections.curvine.cluster.plugins.modules.bucket import has_mode
+for shown, expected in {"cache, read-only": "read-only cache", "cache, frozen, read-only": "read-only cache", "cache": "rw cache",
+                        "fs": "fs", "scratch": "scratch"}.items():
+    assert [mode for mode in ("read-only", "rw", "fs", "scratch", "cache") if has_mode(shown, mode)] == expected.split(), shown
+END
+}
