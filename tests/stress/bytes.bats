@@ -36,9 +36,13 @@ read_by_messages() { # DIR FILES BYTES of the tree
 free_and_load() { # PATH
     while [ ! -e enough ]; do
         c free -r "$1"
-        # The files take three quarters of the cache, so they may not fit beside the other readers' data. None may fail.
-        c load -r "$1" >load.out 2>&1 || { grep -E 'left the cache again|cache has room for' load.out && ! grep FAILED load.out; } || { cat load.out >&2 && return 1; }
+        c load -r "$1" >load.out 2>&1 || was_displaced $? || { cat load.out >&2 && return 1; }
     done >/dev/null
+}
+
+# The files take three quarters of the cache, so they may not fit beside the other readers' data. No fetch may fail.
+was_displaced() { # STATUS
+    [ "$1" = 1 ] && grep -q 'files have left the cache again' load.out && ! grep -q FAILED load.out
 }
 
 @test "cv-bytes reports a wrong byte, and the file that it belongs to" {
@@ -67,6 +71,10 @@ free_and_load() { # PATH
     ended_well objects
     touch enough
     ended_well freeing
+    # The readers have left the cache full. Now that they have ended, a load must stay.
+    c free -r :/tree/d1
+    c load -r :/tree/d1
+    c load -r --check --require-all :/tree/d1
     load_clean
 }
 

@@ -87,6 +87,7 @@ struct rig_worker {
     _Atomic uint8_t avoid;     /* in the map */
     _Atomic bool hold_sync;    /* the next block_sync waits for rig_sync_go() */
     struct rpc_request *_Atomic held_sync;
+    _Atomic int evictions;   /* so many block_open_whole find that the first chunk was evicted just before */
     _Atomic bool hold_holes; /* the next block_holes waits for rig_holes_go() */
     struct rpc_request *_Atomic held_holes;
     _Atomic uint64_t opened_by; /* session of the last block_open */

@@ -139,6 +139,20 @@ static inline void rig_open(struct rig_worker *w, struct rpc_request *q)
         rpc_respond_fds(q, 0, msg_block_open_response_desc(), &a, fds, both ? 2 : 1, NULL);
 }
 
+static inline void rig_open_whole(struct rig_worker *w, struct rpc_request *q)
+{
+    struct msg_block_open_whole m;
+    ck_assert_int_eq(msg_block_open_whole_decode(q->body, q->header.body_len, &m), 0);
+    ck_assert_int_eq(rig_contact(w, &m.block), 0);
+    struct rig_block *b = rig_block(w, &m.block);
+    if (b->readable && atomic_fetch_sub(&w->evictions, 1) > 0)
+        b->readable &= ~UINT64_C(1);
+    const int fd = w->fds[m.block.inode - RIG_FIRST_INODE];
+    const struct msg_block_open_whole_response a = {
+        m.block.inode, (uint32_t)__builtin_popcountll(b->readable) * RIG_FILL >= m.block.base_length};
+    rpc_respond_fds(q, 0, msg_block_open_whole_response_desc(), &a, (int[]){fd, fd}, m.direct ? 2 : 1, NULL);
+}
+
 static inline void rig_memory(struct rig_worker *w, struct rpc_request *q)
 {
     struct msg_block_memory m;
@@ -289,6 +303,7 @@ static inline void rig_worker_request(struct rpc_request *q, void *user)
     switch (q->header.type) {
     case MSG_block_read: rig_read(w, q); return;
     case MSG_block_open: rig_open(w, q); return;
+    case MSG_block_open_whole: rig_open_whole(w, q); return;
     case MSG_block_fill: rig_fill_request(w, q); return;
     case MSG_block_write: rig_write(w, q); return;
     case MSG_block_sync: rig_sync(w, q); return;
