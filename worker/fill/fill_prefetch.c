@@ -5,10 +5,10 @@
  * whole files. For a reader in order it is up to 128 files or 256 MiB ahead. The rest of a directory follows after a
  * sixteenth of it, and at least three files, were read.
  *
- * Eviction takes cold data before warm data in use (block_evict.h), so guesses have space if the data in use fits into four fifths of
- * what is empty or cold. The data in use is one directory, or all that were read out of order in the last minute, or
- * the file whose rest a client guesses. The guesses for a larger set would displace each other, so they continue only
- * while a quarter of the cache is empty.
+ * Eviction takes cold data before warm data in use (block_evict.h), so guesses have space if the data in use fits into
+ * four fifths of what is empty or cold. The data in use is one directory, or all that were read out of order in the
+ * last minute, or the file whose rest a client guesses. The guesses for a larger set would displace each other, so they
+ * continue only while a quarter of the cache is empty.
  *
  * Without space, readers in order get a 64th of the cache, and a client's file may have a sixteenth of it.
  */
@@ -39,7 +39,7 @@
 #define WINDOW_BYTES    (256u << 20)
 #define DENSE_READS     3u
 #define DENSE_PART      16u
-#define RESERVE_PERCENT 6u /* eviction keeps this percentage of the cache empty */
+#define RESERVE_PERCENT 2u /* eviction keeps this percentage of the cache empty */
 /* Prefetched files that nobody has read may always take 1/UNREAD_PART of the cache, far less than the share of rarely
  * read data. */
 #define UNREAD_PART 64u

@@ -43,7 +43,7 @@
 #define VOLUME_FIRST_ID     1
 #define VOLUME_COPY_COUNTS  1024
 
-/* Fill levels of a volume, in per cent of its capacity. Its block store begins to evict at 96 %. */
+/* Fill levels of a volume, in per cent of its capacity. Its block store begins to evict at 99 %. */
 #define VOLUME_FILL_LEVEL 80 /* above this level, fetched data goes to a slower tier */
 #define VOLUME_LOW_LEVEL  85 /* cold data moves to a slower tier until the volume is at this level */
 #define VOLUME_HIGH_LEVEL                                                                                              \

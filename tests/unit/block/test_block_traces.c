@@ -7,7 +7,7 @@
  *      ... ONLY=month                                          those whose names have this word
  *      PATHS=file [LARGE=1] TABLE=1 build/test/...             the reads in a file, whose lines end with /NUMBER
  *
- * Without TABLE, it runs a slice of them. The seeds below 100 were used to tune the policy.
+ * Without TABLE, it runs a slice of them. The seeds below 200 were seen while the policy was tuned.
  */
 #include "tests/unit/block/fake_index.h"
 
@@ -101,8 +101,10 @@ static const struct row {
     {"Zipf queries", trace_of_queries},
     {"rotated checkpoints beside training", trace_of_checkpoints},
     {"a month of all that", trace_of_month},
-    {"a month of mostly serving (mix held out)", trace_of_serving_month},
-    {"a month of mostly training (mix held out)", trace_of_training_month},
+    {"a month of mostly serving", trace_of_serving_month},
+    {"a month of mostly training", trace_of_training_month},
+    {"a month of three teams and analysts (mix held out)", trace_of_research_month},
+    {"a month of fine-tuning beside serving (mix held out)", trace_of_tuning_month},
 };
 
 static void trace_of_paths(struct trace *t)

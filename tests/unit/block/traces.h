@@ -223,7 +223,6 @@ static inline void trace_of_month(struct trace *t)
     trace_scans(t, 2, 7, 30);
 }
 
-/* The policy was not tuned on the next two mixes. */
 static inline void trace_of_serving_month(struct trace *t)
 {
     trace_models(t, 0.45, 30);
@@ -237,6 +236,24 @@ static inline void trace_of_training_month(struct trace *t)
     trace_jobs(t, 0.2, 1.4, 0.3, 30);
     trace_jobs(t, 0.05, 0.3, 0, 30);
     trace_checkpoints(t, 0.1, 30);
+}
+
+/* The policy was not tuned on the next two mixes. */
+static inline void trace_of_research_month(struct trace *t)
+{
+    for (unsigned team = 0; team < 3; team++)
+        trace_jobs(t, 0.05, 0.45, 0.3, 30);
+    trace_analysts(t, 1.5, 1, 30);
+    trace_checkpoints(t, 0.08, 30);
+    trace_scans(t, 1.5, 5, 30);
+}
+
+static inline void trace_of_tuning_month(struct trace *t)
+{
+    trace_models(t, 0.35, 30);
+    trace_jobs(t, 0.1, 0.9, 0.6, 30);
+    trace_checkpoints(t, 0.15, 30);
+    trace_scans(t, 0.6, 2, 30);
 }
 
 static inline int trace_compare(const void *a, const void *b)

@@ -14,22 +14,25 @@
 #define RECENT_CHUNKS 48u
 #define SEEN_PART     4u
 /* Old data is idle if it is read less, byte for byte, than new data would be. That is the rate of arrival times
- * IDLE_SHARE, less as far as new data has been wasted, but at least times IDLE_LEAST. */
+ * IDLE_SHARE, less as far as new data has been wasted, but at least all traffic times IDLE_LEAST. */
 #define IDLE_SHARE  0.9
-#define IDLE_LEAST  0.1
+#define IDLE_LEAST  0.2
 #define WASTED_SPAN 2.0 /* capacities */
 /* The share of the cache in which due data stays although it seems idle: at first, and at most. */
 #define DUE_FIRST         0.65
 #define DUE_MOST          0.9
 #define DUE_SLACK         0.45 /* it falls only after a lean of this much, since readers of one pass cause some returns too */
-#define COLD_WEIGHT       4    /* a cold chunk that returns lowers that share so much more than a warm one raises it */
+#define COLD_WEIGHT       2    /* a cold chunk that returns lowers that share so much more than a warm one raises it */
 #define DUE_S             600u /* warm data is due for at least this long */
 #define RETURN_CAPACITIES 8u   /* a chunk that comes back at a higher age counts as new */
 #define REACH_CAPACITIES  2u   /* one that returns at a lower age could have stayed */
 #define PLAN_PART                                                                                                      \
     16u /* a plan marks this part of the cache, and step 2 spares half as much; in a loop, a third of both */
-#define WIDTH_MAX  6u
-#define WIDTH_REST 2u
+#define READ_CREDIT 2 /* what a chunk adds to block_heat.balance, and takes from it */
+#define FETCH_DEBIT 3
+#define BALANCE_MAX (64 * FETCH_DEBIT)
+#define WIDTH_MAX   6u
+#define WIDTH_REST  2u
 
 /* ---- ages ---- */
 
@@ -64,10 +67,35 @@ static void average(double *mean, double value, double part, double span)
     *mean += (value - *mean) * part / (part + span);
 }
 
+static void add_to_balance(struct block_heat *h, uint64_t chunks, int each)
+{
+    h->balance = (int16_t)max(min(h->balance + each * __builtin_popcountll(chunks), BALANCE_MAX), -BALANCE_MAX);
+}
+
+/* One pass does not make a block due, although it reads those chunks twice in which its pieces meet, and fetches those
+ * again that were evicted in between. */
+static enum block_kind_of_use kind_of(const struct block_policy *p, const struct block_heat *h, bool is_warm)
+{
+    if (is_warm && p->now_s < h->due_s && h->balance > 0)
+        return BLOCK_DUE;
+    return h->awaited ? BLOCK_AWAITED : is_warm ? BLOCK_WARM : BLOCK_COLD;
+}
+
 /* Count bytes that are read for the second time. */
 static void count_reuse(struct block_policy *p, uint64_t bytes)
 {
     p->wasted = max(p->wasted - part_of(p, bytes) / WASTED_SPAN, 0.0);
+}
+
+static void count_reread(struct block_policy *p, unsigned age, uint64_t bytes, bool is_warm)
+{
+    p->reread[age] += (float)bytes;
+    p->reread_warm[age] += is_warm ? (float)bytes : 0;
+}
+
+static float faded(float bytes, float factor)
+{
+    return bytes < 1 ? 0 : bytes * factor;
 }
 
 /* Age the recent traffic by `count` chunks of `bytes` in all. */
@@ -79,9 +107,11 @@ static void fade(struct block_policy *p, uint64_t bytes, unsigned count, bool is
     if (p->fading < 0.25f)
         return;
     const float factor = 1 / (1 + p->fading);
-    for (unsigned i = 0; i < BLOCK_AGES; i++)
-        p->reread[i] = p->reread[i] < 1 ? 0 : p->reread[i] * factor;
-    p->arrived = p->arrived < 1 ? 0 : p->arrived * factor;
+    for (unsigned i = 0; i < BLOCK_AGES; i++) {
+        p->reread[i] = faded(p->reread[i], factor);
+        p->reread_warm[i] = faded(p->reread_warm[i], factor);
+    }
+    p->arrived = faded(p->arrived, factor);
     p->fading = 0;
 }
 
@@ -91,25 +121,32 @@ void block_policy_touch(const struct block_policy *p, struct block_heat *h)
     h->used_s = p->now_s;
 }
 
+void block_heat_add_first_read(struct block_heat *h, uint64_t chunks)
+{
+    add_to_balance(h, chunks & ~h->low, READ_CREDIT);
+    h->low |= chunks & ~h->high;
+}
+
 /* A block has one time of use for all its chunks. So when a reader goes through it, only the first chunk shows how long
  * the pause was, and `pause` keeps that for the others. */
 void block_policy_read(struct block_policy *p, struct block_heat *h, uint64_t chunks, uint64_t bytes)
 {
     const uint64_t again = chunks & (h->low | h->high), up = chunks & ~block_heat_hot(h);
-    const bool is_second = again & ~h->high;
+    const bool is_second = again & ~h->high, was_warm = kind_of(p, h, chunks & h->high) == BLOCK_WARM;
     const bool begins = chunks & h->visited, at_once = p->now - h->used < p->capacity / AT_ONCE_PART;
     h->pause = (uint16_t)max(class_of(p, h->used, p->now), begins ? 0u : h->pause);
     h->visited = begins ? chunks : h->visited | chunks;
     h->high ^= h->low & up;
     h->low ^= up;
     h->awaited = false;
+    add_to_balance(h, chunks, READ_CREDIT);
     if (again) {
         const uint32_t paused_s = h->used_s ? p->now_s - min(p->now_s, h->used_s) : 0;
-        h->due_s = max(h->due_s, p->now_s + DUE_S + paused_s + paused_s / 4);
+        h->due_s = max(h->due_s, p->now_s + DUE_S + paused_s + paused_s / 8);
     }
     if (again && !(begins && at_once)) {
         count_reuse(p, is_second ? bytes : 0);
-        p->reread[h->pause] += (float)bytes;
+        count_reread(p, h->pause, bytes, was_warm);
         fade(p, bytes, (unsigned)__builtin_popcountll(chunks), false);
     }
     p->now += at_once && (begins || !again) ? 0 : bytes;
@@ -126,7 +163,7 @@ static void count_return(struct block_policy *p, const struct block_ghost *g, ui
 {
     const double part = part_of(p, bytes);
     if (block_policy_loops(p))
-        p->reread[class_of(p, g->used, p->now)] += (float)bytes;
+        count_reread(p, class_of(p, g->used, p->now), bytes, true);
     average(&p->early, p->now - g->used < p->capacity, part, 1.0 / 4);
     if (g->was_warm) {
         p->lean = min(p->lean + part, DUE_MOST - DUE_FIRST);
@@ -143,6 +180,8 @@ void block_policy_fetch(struct block_policy *p, struct block_heat *h, uint64_t c
     average(&p->returning, returns != 0, part_of(p, bytes * weight), 1.0 / 32);
     block_heat_reset(h, chunks);
     h->visited &= ~chunks;
+    h->balance = h->low | h->high ? h->balance : 0;
+    add_to_balance(h, chunks, -FETCH_DEBIT);
     if (returns) {
         /* In a loop, each chunk that stays displaces one that is needed as soon, unless it has returned very early. */
         const uint64_t soon =
@@ -166,14 +205,6 @@ void block_policy_write(struct block_policy *p, struct block_heat *h, uint64_t b
 
 /* ---- plans ---- */
 
-/* Few warm chunks do not make a block due: one pass reads those twice in which its pieces meet. */
-static enum block_kind_of_use kind_of(const struct block_policy *p, const struct block_heat *h, bool is_warm)
-{
-    const bool is_due =
-        is_warm && p->now_s < h->due_s && __builtin_popcountll(h->high) > __builtin_popcountll(h->low & ~h->high);
-    return is_due ? BLOCK_DUE : is_warm || h->awaited ? BLOCK_WARM : BLOCK_COLD;
-}
-
 void block_histogram_add(struct block_histogram *c, const struct block_policy *p, const struct block_heat *h,
                          uint64_t cold_bytes, uint64_t warm_bytes)
 {
@@ -183,16 +214,26 @@ void block_histogram_add(struct block_histogram *c, const struct block_policy *p
     c->total += cold_bytes + warm_bytes;
 }
 
-/* Returns the class from which on data is idle, or BLOCK_AGES. A gain of less than two chunks may be chance. */
-static unsigned idle_from(const struct block_policy *p, const struct block_histogram *c)
+static uint64_t bytes_at(const struct block_histogram *c, unsigned age)
+{
+    return c->bytes[BLOCK_COLD][age] + c->bytes[BLOCK_WARM][age] + c->bytes[BLOCK_DUE][age] +
+           c->bytes[BLOCK_AWAITED][age];
+}
+
+/* Returns the class from which on all data, or that of BLOCK_WARM, is idle; or BLOCK_AGES. A gain of less than two
+ * chunks may be chance. */
+static unsigned idle_from(const struct block_policy *p, const struct block_histogram *c, bool only_warm)
 {
     const double share = IDLE_SHARE * (1 - p->wasted) * (1 - p->wasted);
-    const float worth = (float)max(share, IDLE_LEAST) * p->arrived / (float)(c->total + 1);
+    float traffic = p->arrived;
+    for (unsigned age = 0; age < BLOCK_AGES; age++)
+        traffic += p->reread[age];
+    const float worth = (float)max(share * p->arrived, IDLE_LEAST * traffic) / (float)(c->total + 1);
     float gain = 0, best = 2 * p->chunk;
     unsigned from = BLOCK_AGES;
     for (unsigned age = BLOCK_AGES; age--;) {
-        gain += worth * (float)(c->bytes[BLOCK_COLD][age] + c->bytes[BLOCK_WARM][age] + c->bytes[BLOCK_DUE][age]);
-        gain -= p->reread[age];
+        gain += worth * (float)(only_warm ? c->bytes[BLOCK_WARM][age] : bytes_at(c, age));
+        gain -= only_warm ? p->reread_warm[age] : p->reread[age];
         from = gain > best ? age : from;
         best = max(best, gain);
     }
@@ -216,17 +257,20 @@ static uint64_t mark(struct block_policy *p, const struct block_histogram *c, en
     return bytes;
 }
 
-/* Step 1. Where due data must stay, newer data that is warm or awaited stays too. */
+/* Step 1. Where due data must stay, newer data that is awaited stays too. */
 static uint64_t mark_idle(struct block_policy *p, const struct block_histogram *c, unsigned idle, uint64_t want)
 {
     const double share = DUE_FIRST + (p->lean > 0 ? p->lean : min(p->lean + DUE_SLACK, 0.0));
     const uint64_t most = (uint64_t)((double)(c->total + c->held) * max(share, 0.0));
-    const unsigned kept = beyond_newest(c, BLOCK_DUE, most);
+    const unsigned kept = beyond_newest(c, BLOCK_DUE, most), idle_warm = idle_from(p, c, true);
     uint64_t sum = 0;
     bool stays = false;
-    for (unsigned age = BLOCK_AGES; age-- > idle && sum < want;) {
+    for (unsigned age = BLOCK_AGES; age-- && sum < want;) {
+        sum += age >= idle_warm ? mark(p, c, BLOCK_WARM, age) : 0;
+        if (age < idle)
+            continue;
         stays |= age < kept && c->bytes[BLOCK_DUE][age];
-        sum += mark(p, c, BLOCK_COLD, age) + (stays ? 0 : mark(p, c, BLOCK_WARM, age) + mark(p, c, BLOCK_DUE, age));
+        sum += mark(p, c, BLOCK_COLD, age) + (stays ? 0 : mark(p, c, BLOCK_DUE, age) + mark(p, c, BLOCK_AWAITED, age));
     }
     return sum;
 }
@@ -245,7 +289,8 @@ static void mark_oldest(struct block_policy *p, const struct block_histogram *c,
 {
     uint64_t sum = 0;
     for (unsigned age = BLOCK_AGES; age-- && sum < want;)
-        sum += mark(p, c, BLOCK_COLD, age) + mark(p, c, BLOCK_WARM, age) + mark(p, c, BLOCK_DUE, age);
+        for (enum block_kind_of_use kind = 0; kind < BLOCK_KINDS_OF_USE; kind++)
+            sum += mark(p, c, kind, age);
 }
 
 bool block_policy_wants_plan(const struct block_policy *p)
@@ -257,9 +302,9 @@ void block_policy_plan(struct block_policy *p, const struct block_histogram *c)
 {
     p->width -= p->width && p->plan.is_valid && p->freed_by_plan >= p->plan.step;
     const uint64_t usual = c->total / PLAN_PART / (block_policy_loops(p) ? 3 : 1) + 1, want = usual << p->width;
-    const unsigned idle = idle_from(p, c);
+    const unsigned idle = idle_from(p, c, false);
     unsigned oldest = idle - (idle > 0);
-    while (oldest && !c->bytes[BLOCK_COLD][oldest] && !c->bytes[BLOCK_WARM][oldest] && !c->bytes[BLOCK_DUE][oldest])
+    while (oldest && !bytes_at(c, oldest))
         oldest--;
     p->plan = (typeof(p->plan)){.is_valid = true, .at = c->at, .step = usual / 2 + 1, .oldest = age_of(p, oldest)};
     p->freed_by_plan = 0;

@@ -6,7 +6,8 @@
  * Time is counted in the bytes that were read, fetched or written. A block's *age* is the time since its last use. A
  * chunk is *cold* until it is read again, and then *warm*. Eviction takes
  *
- *   1. idle data, oldest first. That is the oldest part of the cache, as far as it is hardly read while new data comes
+ *   1. idle data, oldest first. That is the oldest part of the cache, as far as it is hardly read while other data is.
+ *      Warm data that is not due is judged by itself, or a job that has ended would hide among the data of others
  *   2. cold data, oldest first. So a scan passes through the space that the data in use leaves
  *   3. all data, oldest first
  *
@@ -42,6 +43,7 @@ struct block_heat {
     uint32_t used_s;    /* the same by the wall clock; 0: not known */
     uint32_t due_s;     /* the warm chunks are due until then */
     uint16_t pause;     /* the class of the longest age at which a chunk of `visited` was read */
+    int16_t balance;    /* above 0: the chunks were read over one and a half times for each fetch */
     bool awaited;
 };
 
@@ -67,7 +69,7 @@ static inline uint64_t block_heat_hot(const struct block_heat *h)
     return h->low & h->high;
 }
 
-enum block_kind_of_use { BLOCK_COLD, BLOCK_WARM, BLOCK_DUE, BLOCK_KINDS_OF_USE };
+enum block_kind_of_use { BLOCK_COLD, BLOCK_WARM, BLOCK_DUE, BLOCK_AWAITED, BLOCK_KINDS_OF_USE };
 
 /* The evictable bytes of a cache. */
 struct block_histogram {
@@ -81,8 +83,9 @@ struct block_policy {
     uint32_t now_s;
     uint64_t now;
 
-    /* Recent traffic in bytes: what was read again, by the age that it had; what was fetched or written; one chunk. */
-    float reread[BLOCK_AGES], arrived, chunk;
+    /* Recent traffic in bytes: what was read again, by the age that it had; the part of that which was warm but not
+     * due; what was fetched; one chunk. */
+    float reread[BLOCK_AGES], reread_warm[BLOCK_AGES], arrived, chunk;
     float fading; /* how far those sums have aged since they were last lowered */
     /* Moving averages. */
     double returning; /* the share of fetched chunks that return */
@@ -110,12 +113,12 @@ static inline bool block_policy_loops(const struct block_policy *p)
  * more data than fits (a loop) both are higher, because any unused space then lowers the hit rate. */
 static inline uint64_t block_policy_high_water(const struct block_policy *p, uint64_t capacity)
 {
-    return capacity / 100 * (block_policy_loops(p) ? 100 : 96);
+    return capacity / 100 * (block_policy_loops(p) ? 100 : 99);
 }
 
 static inline uint64_t block_policy_low_water(const struct block_policy *p, uint64_t capacity)
 {
-    return capacity / 100 * (block_policy_loops(p) ? 99 : 94);
+    return capacity / 100 * (block_policy_loops(p) ? 99 : 98);
 }
 
 /* Returns the size of a segment. A store reserves one segment for the entries that survive an eviction. */
@@ -128,6 +131,9 @@ static inline uint32_t block_segment_bytes_of(uint64_t capacity)
 
 /* Note that the block is in use now, without counting a read. */
 void block_policy_touch(const struct block_policy *p, struct block_heat *h);
+
+/* Count the first read of those of the chunks that have none, because it has passed the store by. */
+void block_heat_add_first_read(struct block_heat *h, uint64_t chunks);
 
 /* Count a reader of these chunks. The caller must not count a reader that only continues where it stopped. */
 void block_policy_read(struct block_policy *p, struct block_heat *h, uint64_t chunks, uint64_t bytes);

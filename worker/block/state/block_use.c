@@ -82,7 +82,7 @@ void block_store_opened(struct block_store *s, uint64_t inode, uint32_t index, b
         b->heat.awaited = false;
     } else if (b && !b->loading) {
         if (b->was_opened) /* count the first opener's reads of the chunks that were fetched after its open */
-            b->heat.low |= b->present & ~b->heat.high;
+            block_heat_add_first_read(&b->heat, b->present);
         b->was_opened = true;
         count_read(s, b, b->present);
     }

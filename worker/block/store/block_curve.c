@@ -25,7 +25,7 @@ struct chunk {
     uint32_t used_s, due_s;
     struct __attribute__((packed)) chunk_state {
         uint64_t used;
-        bool low : 1, high : 1, was_evicted : 1;
+        bool low : 1, high : 1, was_evicted : 1, repeats : 1;
     } states[BLOCK_CURVE_SIZES];
 };
 
@@ -70,7 +70,13 @@ static struct block_ghost ghost_of(const struct chunk_state *s)
 static struct block_heat heat_of(const struct chunk *k, unsigned size)
 {
     const struct chunk_state *s = &k->states[size];
-    return (struct block_heat){s->low, s->high, .visited = 1, .used = s->used, .used_s = k->used_s, .due_s = k->due_s};
+    return (struct block_heat){s->low,
+                               s->high,
+                               .visited = 1,
+                               .used = s->used,
+                               .used_s = k->used_s,
+                               .due_s = k->due_s,
+                               .balance = s->repeats ? 1 : -1};
 }
 
 static void plan(struct block_curve *c, unsigned size)
@@ -151,7 +157,7 @@ static bool read_chunk(struct block_curve *c, unsigned size, struct place *p)
         m->used += bytes;
     }
     block_policy_read(&m->policy, &heat, 1, bytes);
-    k->states[size] = (struct chunk_state){heat.used, heat.low & 1, heat.high & 1};
+    k->states[size] = (struct chunk_state){heat.used, heat.low & 1, heat.high & 1, .repeats = heat.balance > 0};
     if (size == BLOCK_CURVE_SIZES - 1) {
         k->used_s = heat.used_s;
         k->due_s = heat.due_s;
