@@ -130,6 +130,6 @@ int job_pin_admit(struct job_pass *p, struct job_item *item, uint64_t bytes)
         return job_run_note(
             p->run, item, -CV_NO_SPACE,
             "another %s would pin over half of the room that other teams have left: cv unpin makes room", size);
-    return job_run_note(p->run, item, -CV_NO_SPACE, "another %s would pin over %d%% of the cache: cv unpin makes room",
-                        size, PINNED_PERCENT);
+    return job_run_note(p->run, item, -CV_NO_SPACE,
+                        "another %s would pin over %d%% of the cache that written data leaves", size, PINNED_PERCENT);
 }

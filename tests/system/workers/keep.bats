@@ -67,6 +67,16 @@ fill_trash() {
     has "pinned files hold 160 MiB of 256 MiB: cv unpin"
 }
 
+@test "a pin that scratch space leaves no room for names that, and not the pins" {
+    files new 120 4096
+    begin
+    put 160 :/rl/large
+    until_ok 30 has_mib scratch 160
+    run -1 c pin -r :/data/new
+    has "scratch space holds 160 MiB of 256 MiB"
+    lacks "cv unpin"
+}
+
 @test "the trash takes free space, and its oldest files yield to a load" {
     files new 120 4096
     begin
