@@ -71,7 +71,8 @@ was_displaced() { # STATUS
     ended_well objects
     touch enough
     ended_well freeing
-    # The readers have left the cache full. Now that they have ended, a load must stay.
+    # The readers have left the cache full. Once their mount holds no files open, a load must stay.
+    c umount "$PWD/mnt"
     c free -r :/tree/d1
     c load -r :/tree/d1
     c load -r --check --require-all :/tree/d1

@@ -247,6 +247,23 @@ TEST_TIMEOUT(epochs_over_small_files_keep_their_hits_with_a_twentieth_of_the_blo
     keeps_a_stable_part_beyond_memory(true);
 }
 
+TEST_TIMEOUT(a_load_of_more_blocks_than_fit_into_memory_displaces_older_data, 120)
+{
+    enum { ALL = 1200, HOT = ALL / 4, LOADED = ALL * 85 / 100 };
+    const struct block_shape place = place_of(BYTES, MIB);
+    struct block_store *s = store_with_memory(ALL, ALL / 2 * (sizeof(struct block) + sizeof(struct block_file) / 2));
+    uint32_t cached = 0;
+    epochs(s, 3, 0, HOT, false);
+    for (uint32_t i = 0; i < LOADED; i++) {
+        const struct block_key key = key_of(5001 + i, 0, 1);
+        ck_ok(fill_as(s, &key, &key, &place, 0, 1, BYTES, BLOCK_FILL_AHEAD));
+    }
+    for (uint32_t i = 0; i < LOADED; i++)
+        cached += presence_of(s, 5001 + i, 0).readable != 0;
+    ck_assert_uint_eq(cached, LOADED);
+    block_store_free(s);
+}
+
 TEST_TIMEOUT(a_hot_set_enters_and_stays_beside_a_loop, 120)
 {
     struct block_store *s = store_of(SLOTS);

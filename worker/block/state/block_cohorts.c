@@ -26,6 +26,7 @@ static void join(struct block_cohort *k, const struct block_cohort *more)
     k->used += (uint64_t)(int64_t)(share * (double)(int64_t)(more->used - k->used));
     k->used_s = max(k->used_s, more->used_s);
     k->bytes += more->bytes;
+    k->awaited_bytes += more->awaited_bytes;
     k->last_id = max(k->last_id, more->last_id);
 }
 
@@ -50,5 +51,13 @@ void block_cohorts_add(struct block_cohorts *c, uint64_t id, uint64_t bytes, con
         memmove(k + 1, k, (size_t)(c->all + c->count++ - k) * sizeof(*k));
         *k = (struct block_cohort){.first_id = id};
     }
-    join(k, &(struct block_cohort){id, id, bytes, h->used, h->used_s});
+    join(k, &(struct block_cohort){id, id, bytes, h->used, h->used_s, h->awaited ? bytes : 0});
+}
+
+struct block_heat block_cohort_remove(struct block_cohort *k, uint64_t chunks, uint64_t bytes)
+{
+    const struct block_heat h = block_cohort_heat(k, chunks);
+    k->bytes -= min(k->bytes, bytes);
+    k->awaited_bytes = min(k->awaited_bytes - min(k->awaited_bytes, h.awaited ? bytes : 0), k->bytes);
+    return h;
 }

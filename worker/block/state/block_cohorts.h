@@ -14,6 +14,7 @@ struct block_cohort {
     uint64_t first_id, last_id;
     uint64_t bytes, used;
     uint32_t used_s; /* the latest use, by the wall clock */
+    uint64_t awaited_bytes;
 };
 
 struct block_cohorts {
@@ -30,8 +31,12 @@ struct block_cohort *block_cohorts_find(struct block_cohorts *c, uint64_t id);
 void block_cohorts_add(struct block_cohorts *c, uint64_t id, uint64_t bytes, const struct block_heat *h,
                        uint64_t capacity);
 
-/* Returns the use that a cohort's blocks are taken to have had: one read of these chunks. */
+/* Returns the use that a cohort's blocks are taken to have had: one read of these chunks. They are awaited if most of
+ * them were, so that a load of very many files does not displace itself. */
 static inline struct block_heat block_cohort_heat(const struct block_cohort *k, uint64_t chunks)
 {
-    return (struct block_heat){.low = chunks, .used = k->used};
+    return (struct block_heat){.low = chunks, .used = k->used, .awaited = k->awaited_bytes > k->bytes / 2};
 }
+
+/* Note that a block of this cohort is loaded into memory. Returns its use. */
+struct block_heat block_cohort_remove(struct block_cohort *k, uint64_t chunks, uint64_t bytes);

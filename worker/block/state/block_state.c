@@ -149,11 +149,8 @@ static void join_cohort(struct block_store *s, const struct block *b)
 static void leave_cohort(struct block_store *s, struct block *b)
 {
     const uint64_t bytes = block_evictable_bytes(b, b->present);
-    if (!bytes)
-        return;
-    struct block_cohort *k = block_cohorts_find(&s->cohorts, b->file->id);
-    k->bytes -= min(k->bytes, bytes);
-    b->heat = block_cohort_heat(k, b->present);
+    if (bytes)
+        b->heat = block_cohort_remove(block_cohorts_find(&s->cohorts, b->file->id), b->present, bytes);
 }
 
 /* Unload one block that was not used lately, with the clock algorithm. A rarely read block is preferred if one is near.
