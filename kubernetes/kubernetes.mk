@@ -37,6 +37,7 @@ lint-kubernetes: go-deps ## helm lint, go vet and golangci-lint find nothing
 
 kubernetes: cv-kube ## start a real Kubernetes, and type docs/operating/kubernetes.md there; as root (DEBS=DIR: with these packages)
 	packaging/deps.sh kubernetes
+	packaging/deps.sh build
 	tests/external/kubernetes/run cluster $(DEBS)
 	tests/external/kubernetes/run clouds $(DEBS)
 	$(MAKE) $(O)/bin/cv $(O)/bin/cv-fuse $(O)/tools/cv-rights

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Quota checks and bookkeeping for operations (docs/operating/security.md). meta_usage.h keeps the sums.
+ * Quota checks and bookkeeping for operations (docs/internals/quotas.md). meta_usage.h keeps the sums.
  *
  * Every name in a directory counts in that directory's quota, unless the directory has a row in the table quota_walk. A
  * directory gets that row when it gets another quota: one is set or removed, or the directory moves. The leader works

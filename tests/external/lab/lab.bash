@@ -6,7 +6,7 @@
 #   lab_steps                      setup of a file whose tests build on each other: what failed before makes the rest meaningless
 #   lab_up NAME=RELEASE...         boot these hosts, all at once; from then on they have the addresses lab_ip says
 #   lab_down                       end it all (teardown_file); happens by itself when the test run dies
-#   lab_doc SECTION [N] [SED]      the Nth block (1) of commands of that section of docs/operating/install.md, with that edit
+#   lab_doc SECTION [N] [SED]      the Nth block (1) of commands of that section of the manual, with that edit
 #   lab_run HOST CMD...            run it there, as root;  lab_sh HOST 'SCRIPT' [ARG...]: a script of sh -eu
 #   lab_type HOST LINES            type these commands there, one after the other, as an administrator would; each is shown
 #   lab_put HOST DIR FILE...       copy files into a directory there
@@ -93,7 +93,7 @@ lab_doc() {
         /^##? / { on = $0 == title; n = 0 }
         !/^    / { if ($0 != "") inside = 0; next }
         on { n += !inside; inside = 1; if (n == which) print substr($0, 5) }' "$LAB_SOURCE"/docs/{operating/{install,upgrading,operations},internals/packaging}.md | sed "${3:-}")
-    [ -n "$lines" ] || { echo "no block ${2:-1} under '$1' in docs/operating/install.md" >&2; return 1; }
+    [ -n "$lines" ] || { echo "no block ${2:-1} under '$1' in the manual" >&2; return 1; }
     echo "$lines"
 }
 
