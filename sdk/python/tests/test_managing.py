@@ -51,3 +51,9 @@ def test_a_cancelled_load_ends_its_job(cluster: Any, home: str, tmp_path: Path, 
     with cluster.stopped("cv-worker"), pytest.raises(error):
         curvine.load(f"{home}/b", progress=watch, cancel=cancel)
     assert states() in (["cancelled"], ["cancelling"])
+
+
+@pytest.mark.parametrize("call", [curvine.load, curvine.pin, curvine.unpin, curvine.free, curvine.flush, curvine.cache_share])
+def test_a_missing_path_raises_the_usual_error(home: str, call: Any) -> None:
+    with pytest.raises(FileNotFoundError, match="missing"):
+        call(f"{home}/missing")

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Managing data: each call runs cv, and follows its progress."""
+import errno
 import json
 import os
 import select
@@ -162,10 +163,18 @@ def _run(client: Client | None, words: list[str], path: Place, progress: Watcher
     output = b"\n".join(printed).decode(errors="replace").strip()
     if process.returncode:
         message = "\n".join(filter(None, [*failures, said])) or output or f"cv ended with {process.returncode}"
+        if process.returncode == 1 and words[0] != "mount" and _is_missing(client, path):
+            raise operations.error(errno.ENOENT, os.fspath(path))
         raise ERRORS.get(process.returncode, OSError)(message)
     if said and words[0] == "sync":  # such as files that were left out
         log.warning("%s", said)
     return output
+
+
+def _is_missing(client: Client, path: Place) -> bool:
+    with suppress(OSError):
+        return not operations.is_url_of_store(path) and not wait(operations.kind(client._handle(), client._absolute(path)))
+    return False
 
 
 def _place(client: Client, path: Place) -> str:
