@@ -33,7 +33,7 @@ polars.LazyFrame({'n': range(5000)}).sink_parquet(ROOT + '/t.parquet'); n = pola
     "DuckDB": """import duckdb, fsspec
 db = duckdb.connect(config={'autoinstall_known_extensions': False, 'autoload_known_extensions': False})
 if '://' in ROOT:
-    db.register_filesystem(fsspec.filesystem(ROOT[:2]))
+    fs = fsspec.filesystem(ROOT[:2]); db.register_filesystem(fs)
 if ROOT.startswith('s3:'):  # DuckDB lists the target first, and s3fs raises for a missing one
     fsspec.filesystem('s3').touch(ROOT + '/t/_empty')
 db.sql(f"copy (select range as n, range % 2 as part from range(5000)) to '{ROOT}/t' (format parquet, partition_by part, append)")
@@ -66,6 +66,14 @@ state = {'n': torch.zeros(5000, dtype=torch.int64)}; dcp.load(state, checkpoint_
 }
 CELLS = {name: dict(zip(WAYS, cells)) for name, *cells in
          re.findall(r"^\| (?:Hugging Face )?`?([\w ]+)`?[^|]* \| (.*) \| (.*) \| (.*) \|$", PAGE.read_text(), re.MULTILINE)}
+
+
+def test_the_table_shows_only_what_the_programs_do() -> None:
+    assert list(CELLS) == ["tool", *PROGRAMS]
+    for name, program in PROGRAMS.items():
+        for cell in CELLS[name].values():
+            advice = re.fullmatch(r"yes|no(?::.*)?|\w+ `(.*)`", cell)
+            assert advice and (advice[1] or "") in program, f"{name}: {cell}"
 
 
 @pytest.mark.parametrize("way", WAYS)
