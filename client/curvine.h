@@ -149,6 +149,7 @@ struct curvine_attr {
 };
 
 #define CURVINE_HAS_XATTR       1u    /* there are extended attributes; without this flag there are none to fetch */
+#define CURVINE_UNLISTED        96u   /* either bit: a listing of this directory has to ask its store */
 #define CURVINE_HAS_ACL         512u  /* the inode has the attribute system.posix_acl_access */
 #define CURVINE_HAS_DEFAULT_ACL 1024u /* the inode has the attribute system.posix_acl_default */
 #define CURVINE_IMMUTABLE       2048u /* chattr +i */

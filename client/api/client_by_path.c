@@ -22,7 +22,8 @@
     (CURVINE_FOLLOW | CURVINE_NO_SYMLINKS | CURVINE_PARENTS | CURVINE_UNNAMED | CURVINE_NO_TRASH |                     \
      CURVINE_KEEP_RIGHTS | CURVINE_PREFIXES | CURVINE_LINK_COPY)
 
-_Static_assert(CURVINE_BUCKET_FIRST == ATTR_STORE_FIRST, "programs see the flags as the master sends them");
+_Static_assert(CURVINE_BUCKET_FIRST == ATTR_STORE_FIRST && CURVINE_UNLISTED == ATTR_INCOMPLETE,
+               "programs see the flags as the master sends them");
 
 /* ---- an inode is removed between two steps ---- */
 

@@ -282,6 +282,25 @@ def test_a_glob_asks_a_large_bucket_only_for_its_start(home, cvfs, bucket):
     assert len(cvfs.glob(f"{home}/b/logs/day*")) == 1101
 
 
+def test_find_lists_at_once_only_the_directories_that_the_cluster_has_listed(home, bucket, monkeypatch):
+    def note(operations, width):
+        batches.append(len(operations := list(operations)))
+        return in_order(operations, width)
+
+    names = [f"{number}/below/f" for number in range(5)]
+    for name in names:
+        bucket.put(name, b"abc")
+    curvine.attach(bucket.url, f"{home}/b", params=bucket.params)
+    fs, in_order = fsspec.filesystem("cv", cache_names=False), curvine.fs.in_order
+    monkeypatch.setattr(curvine.fs, "in_order", note)
+    for expected in [1], [1, 5, 5]:
+        batches = []
+        assert fs.find(f"{home}/b") == [f"{home}/b/{name}" for name in names] and batches == expected
+    batches = []
+    assert len(fs.glob(f"{home}/b/*/b*")) == 5 and batches == [1, 5]
+    assert fs.du(f"{home}/b") == 15 and fs.du(f"{home}/b/{names[0]}", total=False) == {f"{home}/b/{names[0]}": 3}
+
+
 def test_unpickled_objects_and_file_systems_share_a_session(home, cvfs):
     cvfs.pipe(f"{home}/f", b"x")
     client = curvine.Client(timeout=28)

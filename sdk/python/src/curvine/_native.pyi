@@ -2,7 +2,7 @@
 from _typeshed import ReadableBuffer, WriteableBuffer
 from typing_extensions import Self
 
-_Attr = tuple[int, int, int, int, int, int, int, int]
+_Attr = tuple[int, int, int, int, int, int, int, int, int]
 
 VERSION: str
 GETATTR: int
@@ -43,6 +43,7 @@ GUARD_TOP: int
 READLINK: int
 LIST_ATTRS: int
 LIST_PREFIX: int
+UNLISTED: int
 
 def memory_file() -> int: ...
 def mount_path(path: str, /) -> str | None: ...

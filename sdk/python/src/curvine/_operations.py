@@ -17,6 +17,7 @@ PROTOCOLS = ("curvine", "cv")
 CHUNK = 16 << 20  # the most that one request moves: each has its own deadline
 TICKET_MAX = 256 << 20  # but a ticket serves only one request
 SYMLINKS_MAX = 40
+KINDS = {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFLNK: "link"}
 SMALL = 64 << 10  # a whole file up to this size takes one request
 
 
@@ -29,6 +30,7 @@ class Attr(NamedTuple):
     version: int
     mtime_ns: int
     btime_ns: int
+    flags: int
 
 
 class Ticket(NamedTuple):
@@ -130,7 +132,7 @@ def past_links(handle: Handle, path: str) -> Operation[str]:
 
 
 def _kind(a: Attr) -> str:
-    return {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFLNK: "link"}.get(stat.S_IFMT(a.mode), "other")
+    return KINDS.get(stat.S_IFMT(a.mode), "other")
 
 
 def describe(name: str, a: Attr) -> Info:
@@ -161,12 +163,16 @@ def _entries(handle: Handle, path: str, shown: str | None = None, prefix: str = 
     return entries
 
 
-def ls(handle: Handle, path: str, detail: bool, shown: str | None = None, prefix: str = "") -> Operation[list[Any]]:
+def listing(handle: Handle, path: str, shown: str | None = None, prefix: str = "") -> Operation[list[tuple[str, Attr]]]:
+    """That of a file has the file itself."""
     try:
-        entries = yield from _entries(handle, path, shown, prefix)
+        return (yield from _entries(handle, path, shown, prefix))
     except NotADirectoryError:
-        entries = [(shown or path, (yield from attr(handle, path)))]
-    return [describe(name, a) if detail else name for name, a in entries]
+        return [(shown or path, (yield from attr(handle, path)))]
+
+
+def ls(handle: Handle, path: str, detail: bool) -> Operation[list[Any]]:
+    return [describe(name, a) if detail else name for name, a in (yield from listing(handle, path))]
 
 
 def follow_links(handle: Handle, found: dict[str, Info]) -> Operation[dict[str, Info]]:

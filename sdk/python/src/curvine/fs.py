@@ -7,7 +7,7 @@ import os
 import re
 import sys
 from collections.abc import Callable, Iterable
-from contextlib import suppress
+from contextlib import closing, suppress
 from datetime import datetime, timezone
 from functools import partial
 from glob import has_magic
@@ -23,11 +23,13 @@ from fsspec.spec import AbstractFileSystem
 
 from . import _client, _fs_file, _operations as operations
 from ._client import Client, Counters
-from ._drive import Operation, in_loop, wait, wait_all
+from ._drive import Operation, in_loop, in_order, wait, wait_all
 from ._file import RawFile, log
 from ._fs_file import CurvineFile
-from ._native import Handle
-from ._operations import Info
+from ._native import UNLISTED, Handle
+from ._operations import Attr, Info
+
+Ahead = dict[str, list[Info] | Exception]  # listings by their directory
 
 BATCH_SIZE = 64
 TRANSFERS = 16  # files that get(), put() and copy() move at a time. Each holds a chunk in memory
@@ -64,8 +66,9 @@ def _raise_first(results: Iterable[object], ignored: Any = ()) -> None:
             raise result
 
 
-def _past_mounts(entries: list[Any], directory: str) -> list[Any]:
+def _described(listing: list[tuple[str, Attr]], directory: str) -> list[Info]:
     """A listed directory may have the path of a mount point. Without its slash, the name still means what was listed."""
+    entries = [operations.describe(name, attr) for name, attr in listing]
     if directory.startswith("/") and not operations.is_below_mount(directory):
         for entry in entries:
             if entry["type"] == "directory" and operations.is_below_mount(entry["name"]):
@@ -152,10 +155,15 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
 
     def _list(self, handle: Handle, path: str, given: str, detail: bool, starts: dict[str, str] | None) -> Operation[list[Any]]:
         shown = self._strip_protocol(given)
-        entries = _past_mounts((yield from operations.ls(handle, path, True, shown, (starts or {}).get(shown, ""))), shown)
+        entries = _described((yield from operations.listing(handle, path, shown, (starts or {}).get(shown, ""))), shown)
         return entries if detail else [entry["name"] for entry in entries]
 
-    def ls(self, path: str, detail: bool = True, _starts: dict[str, str] | None = None, **kwargs: Any) -> list[Any]:
+    def ls(self, path: str, detail: bool = True, _starts: dict[str, str] | None = None, _ahead: Ahead | None = None,
+           **kwargs: Any) -> list[Any]:
+        if _ahead and path in _ahead:
+            if isinstance(entries := _ahead.pop(path), Exception):
+                raise entries
+            return entries
         return wait(self._list(*self._at(path), path, detail, _starts))
 
     async def _ls(self, path: str, detail: bool = True, _starts: dict[str, str] | None = None, **kwargs: Any) -> list[Any]:
@@ -203,8 +211,34 @@ class CurvineFileSystem(AsyncFileSystem):  # type: ignore[misc]
         return super()._walk(path, maxdepth, topdown=topdown, on_error=on_error, **kwargs)
 
     def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **kwargs: Any) -> Any:
-        found = super().find(path, maxdepth, withdirs, detail, **kwargs)
+        ahead = self._list_ahead(self._strip_protocol(path), maxdepth, kwargs.get("_starts") or {})
+        found = super().find(path, maxdepth, withdirs, detail, _ahead=ahead, **kwargs)
         return wait(operations.follow_links(self.client._handle(), found)) if detail else found
+
+    def _list_ahead(self, top: str, maxdepth: int | None, starts: dict[str, str]) -> Ahead:
+        """Lists a tree for fsspec's walk, many directories at a time.
+
+        It leaves to the walk the directories that the cluster has never listed, since the leader saves requests to their store if
+        they come in order. It stops at the first error, which the walk then gets.
+        """
+        ahead: Ahead = {}
+        handle, level, depth = self.client._handle(), [top], 0
+        while level and (maxdepth is None or depth < maxdepth):
+            names, level, depth = level, [], depth + 1
+            listings = (operations.listing(handle, self._absolute(name), name, starts.get(name, "")) for name in names)
+            with closing(in_order(listings, self.batch_size)) as results:
+                for name, listing in zip(names, results):
+                    if isinstance(listing, Exception):
+                        return ahead | {name: listing}
+                    entries = ahead[name] = _described(listing, name)
+                    level += [entry["name"] for entry, (_, attr) in zip(entries, listing)
+                              if entry["type"] == "directory" and not attr.flags & UNLISTED]
+        return ahead
+
+    def du(self, path: str, total: bool = True, maxdepth: int | None = None, withdirs: bool = False, **kwargs: Any) -> Any:
+        """The form in fsspec looks each listed name up again."""
+        sizes = {name: one["size"] for name, one in self.find(path, maxdepth, withdirs, detail=True, **kwargs).items()}
+        return sum(sizes.values()) if total else sizes
 
     async def _find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **kwargs: Any) -> Any:
         found = await super()._find(path, maxdepth, withdirs, detail=detail, **kwargs)

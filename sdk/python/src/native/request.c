@@ -227,8 +227,8 @@ static PyObject *request_data(PyObject *self, PyObject *unused)
 
 static PyObject *attr_tuple(const struct curvine_attr *a)
 {
-    return Py_BuildValue("KKIIIKLL", a->inode, a->size, a->mode, a->uid, a->gid, a->version, (long long)a->mtime_ns,
-                         (long long)a->btime_ns);
+    return Py_BuildValue("KKIIIKLLI", a->inode, a->size, a->mode, a->uid, a->gid, a->version, (long long)a->mtime_ns,
+                         (long long)a->btime_ns, a->flags);
 }
 
 static PyObject *request_attr(PyObject *self, PyObject *unused)
