@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each call on a small and a large input, beside a local directory and s3fs, for tests/bench/tabulate. make bench T=python
 
-Curvine's directory is attached in mode fs, and warm. SCALE=0.1 makes the large inputs smaller.
+Curvine's directory is attached in mode fs, and warm. SCALE=4 makes the large inputs larger. CALLS="find mv" times only those.
 """
 import os
 import time
@@ -15,8 +15,9 @@ import pytest
 import curvine
 
 ROUNDS, SCALE = int(os.environ.get("ROUNDS") or 5), float(os.environ.get("SCALE") or 1)
-INPUTS = {"small": (4 << 10, 10), "large": (int(SCALE * (64 << 20)), int(SCALE * 1000))}  # bytes of the file, and files of the tree
-LEAST_SECONDS = 0.1 * SCALE
+INPUTS = {"small": (4 << 10, 10), "large": (int(SCALE * (16 << 20)), int(SCALE * 250))}  # bytes of the file, and files of the tree
+CALLS = os.environ.get("CALLS", "").split()
+LEAST_SECONDS = 0.1
 
 
 def write(fs: Any, path: str, data: Any, mode: str, step: int) -> None:
@@ -87,6 +88,8 @@ def test_calls(size: str, bucket: Any, cluster: Any, home: str, cvfs: Any, tmp_p
     ways = {name: calls(fs, top, tmp_path / name, data, count) for name, (fs, top) in places.items()}
     print()  # after the dots of pytest
     for title in ways["curvine"]:
+        if CALLS and title.partition(",")[0] not in CALLS:
+            continue
         for turn in range(ROUNDS + 1):
             for name, way in ways.items():
                 value = rate(way[title])
