@@ -37,6 +37,7 @@ class Bucket:
         top, port = temporary(parent), free_port()
         self.path, self.log = top / "data/bucket", Path("far.log").resolve()
         self.path.mkdir(parents=True)
+        self.metadata = top / "meta/bucket" if parent else None
         run(ROOT / "tests/s3/install")
         start("server.log", "env", f"S3_ACCESS={KEY}", f"S3_SECRET={SECRET}", *["S3_XATTRS=1"] * (not parent),
               ROOT / "tests/s3/serve", f"127.0.0.1:{port}", f"{top}/", "--quiet", *flags)
@@ -53,6 +54,16 @@ class Bucket:
                 (self.path / name).parent.mkdir(exist_ok=True)
                 os.link(original, self.path / name)
         return names
+
+    def describe_objects(self) -> None:
+        """For the files that we have put into its directory, the server lists an empty ETag and checksum algorithm. Mountpoint refuses those."""
+        for file in filter(Path.is_file, self.path.rglob("*")):
+            for name, value in {"etag": b'"figures-1"', "checksums": b'{"Algorithm": "CRC32C", "Type": "COMPOSITE"}'}.items():
+                if self.metadata:
+                    (sidecar := self.metadata / file.relative_to(self.path) / "meta").mkdir(parents=True, exist_ok=True)
+                    (sidecar / name).write_bytes(value)
+                else:
+                    os.setxattr(file, f"user.{name}", value)
 
     def traffic(self) -> Traffic:
         """What `endpoint` has carried since the last call."""

@@ -32,7 +32,7 @@ if {"-h", "--help"} & set(sys.argv):
 signal.signal(signal.SIGTERM, signal.default_int_handler)
 for variable in [v for v in os.environ if v.startswith(("AWS_", "CURVINE_"))]:  # no benchmark may reach the user's bucket or cluster
     del os.environ[variable]
-os.environ["PATH"] = f"{INSTALLED}/distant-clients/bin:{os.environ['PATH']}:{INSTALLED}/distant-juicefs/bin"
+os.environ["PATH"] = f"{INSTALLED}/distant-clients/bin:{os.environ['PATH']}:{INSTALLED}/distant-juicefs/bin:{INSTALLED}/distant-mountpoint/bin"
 
 
 def setting(name: str, default: int) -> int:

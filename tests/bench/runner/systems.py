@@ -11,12 +11,13 @@ from pathlib import Path
 from typing import Any
 
 from .bucket import KEY, SECRET, Bucket
-from .host import BIN, ROOT, TOOLS, at_end, await_port, free_port, metric, own_network, remove, run, start, stop, until, words
+from .host import BIN, ROOT, TOOLS, at_end, await_port, free_port, metric, own_network, remove, run, start, stop, temporary, until, words
 
 JUICEFS = os.path.abspath(shutil.which(os.environ.get("JUICEFS", "juicefs")) or "/no/juicefs")
 OTHER_BIN = os.environ.get("CV_OTHER_BIN") and os.path.abspath(os.environ["CV_OTHER_BIN"])
 NEEDS = {"juicefs": ["root", JUICEFS, "redis-server"], "moosefs": ["root", "mfsmaster"], "hollow": ["root"], "floor": ["root"],
-         "async": ["root"], "rclone": ["rclone"], "s3fs": ["s3fs"], "s5cmd": ["s5cmd"]}
+         "async": ["root"], "rclone": ["rclone"], "s3fs": ["s3fs"], "s5cmd": ["s5cmd"], "s3": ["s5cmd"],
+         "mountpoint": ["root", "mountpoint-bench"]}
 
 
 def chosen(usual: str, further: str = "") -> list[str]:
@@ -30,7 +31,8 @@ def chosen(usual: str, further: str = "") -> list[str]:
             names.append(name)
         elif os.environ.get("SYSTEMS"):
             sys.exit(f"{name} needs {' and '.join(map(os.path.basename, missing))}: see tests/bench/install-distant")
-    if {"juicefs", "moosefs"} & set(names):  # JuiceFS may be a third party's build, and MooseFS needs addresses of its own
+    # JuiceFS may be a third party's build, MooseFS needs addresses of its own, and Mountpoint must not find EC2's metadata service.
+    if {"juicefs", "moosefs", "mountpoint"} & set(names):
         own_network()
     return names
 
@@ -100,6 +102,12 @@ def rclone(bucket: Bucket, *flags: object) -> Fuse:
 
 def s3fs(bucket: Bucket, options: str) -> Fuse:
     return Fuse("s3fs", "s3fs", "bucket", "./s3fs", "-f", "-o", f"url={bucket.endpoint},use_path_request_style,{options}")
+
+
+def mountpoint(bucket: Bucket, caches: bool = False) -> Fuse:
+    """By default it has no cache, and so reads the bucket directly."""
+    bucket.describe_objects()
+    return Fuse("mountpoint", "mountpoint-bench", bucket.endpoint, "mountpoint", *[temporary() for _ in range(caches)])
 
 
 def moosefs(servers: int = 1) -> Fuse:

@@ -10,7 +10,9 @@ from .host import machine_cpu_s, setting, stolen_s
 ROUNDS = setting("ROUNDS", 5)
 TITLES = {"curvine": "Curvine", "juicefs": "JuiceFS", "moosefs": "MooseFS", "hollow": "empty FUSE", "floor": "minimal server",
           "empty": "empty cache", "load": "`cv load`",
-          "disk": "the disk", "beside": "with a local worker", "async": "minimal, not blocking"}
+          "disk": "the disk", "beside": "with a local worker", "async": "minimal, not blocking", "mountpoint": "Mountpoint",
+          "tcp": "bare TCP copy", "daemon": "without passthrough", "s3": "S3 directly"}
+CUT_OFF = "†"  # marks the rate of a load that was stopped early, which is compared with nothing
 T = TypeVar("T")
 Figure = TypeVar("Figure", float, tuple[float, str])
 
@@ -57,10 +59,12 @@ class Table:
         if (row, column) not in self.cells:
             return ""
         value, mark = self.median(row, column)
-        return rounded(value) + mark
+        return "cut off" if mark == CUT_OFF and column != self.ours else rounded(value) + mark
 
     def ratio(self, row: str, column: str) -> str:
         if not {(row, self.ours), (row, column)} <= self.cells.keys() or not self.median(row, column)[0]:
+            return ""
+        if CUT_OFF in (self.median(row, self.ours)[1], self.median(row, column)[1]):
             return ""
         return f"{self.median(row, self.ours)[0] / self.median(row, column)[0]:.2f}"
 

@@ -20,9 +20,11 @@
  *     cv-floor load PORT FILES BYTES
  *     cv-floor replay PORT REQUESTS BYTES THREADS    no mount: sends a reader's requests, each of at most BYTES
  *
- * For tests/bench/figures-accelerators (floor_mirror.h):
+ * For tests/bench/figures-accelerators and figures-models (floor_mirror.h):
  *
  *     cv-floor mirror SOURCE DIR
+ *     cv-floor remote SOURCE DIR             the same, but the content crosses TCP
+ *     cv-floor copy FILE...
  */
 #include <arpa/inet.h>
 #include <err.h>
@@ -266,10 +268,14 @@ static _Noreturn void mount_at(const char *directory)
 
 int main(int argc, char **argv)
 {
-    if (argc == 4 && strcmp(argv[1], "mirror") == 0) {
+    if (argc == 4 && (strcmp(argv[1], "mirror") == 0 || strcmp(argv[1], "remote") == 0)) {
         is_mirror = true;
-        floor_mirror_init(argv[2]);
+        floor_mirror_init(argv[2], strcmp(argv[1], "remote") == 0);
         mount_at(argv[3]);
+    }
+    if (argc > 2 && strcmp(argv[1], "copy") == 0) {
+        floor_mirror_copy(argv + 2);
+        return 0;
     }
     const char *verb = argc == 5 ? argv[1] : "";
     void (*run)(void) = strcmp(verb, "serve") == 0 ? serve : strcmp(verb, "load") == 0 ? floor_bucket_load : NULL;
@@ -283,7 +289,7 @@ int main(int argc, char **argv)
     if (!(run || mounts || readers > 0) || !(files = strtoull(argv[3], NULL, 10)) ||
         !(file_bytes = strtoull(argv[4], NULL, 10)))
         errx(2, "usage: cv-floor serve|mount|async|cache|small|load PORT FILES BYTES [DIR], "
-                "replay PORT REQUESTS BYTES THREADS, or mirror SOURCE DIR");
+                "replay PORT REQUESTS BYTES THREADS, mirror|remote SOURCE DIR, or copy FILE...");
     address = (struct sockaddr_in){AF_INET, htons((uint16_t)atoi(argv[2])), {htonl(INADDR_LOOPBACK)}};
     has_bucket = run != serve && !is_async && strcmp(argv[1], "mount") != 0;
     if (has_bucket)
