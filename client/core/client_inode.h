@@ -260,6 +260,7 @@ struct curvine_file {
     _Atomic uint64_t ahead_of_owners; /* the blocks' workers were told to fetch from the store up to this offset */
     _Atomic uint64_t ahead_due;       /* the reader's share of the cache is full until it has read up to this offset */
     uint64_t reader_second;           /* the second in which the file counts in client_readers; 0: none */
+    uint64_t parallel_until_ns;       /* until then, the reader counts as one that keeps large reads in flight */
     struct served_runs runs;
     /* A read-ahead job is posted. Other threads set this flag, so it must not adjoin the loop's flags, which gcc
      * reads as one word. */

@@ -5,7 +5,8 @@
  * up to 128 MiB from a worker on this host (which keeps the data on its disk) and 32 MiB from another one, or more with
  * much memory. Data from another host goes into our memory, which all such readers share. The part of a window that
  * exceeds the reader's share is only fetched into the cache of the worker that owns it. Any other read closes the
- * window: then only the requested bytes are fetched.
+ * window: then only the requested bytes are fetched. A reader that keeps several large reads in flight has no share,
+ * so that it receives the data straight into its own buffers.
  *
  *      began      next                  ahead
  *        | was read | readable, on its way |   not requested yet
@@ -318,6 +319,8 @@ uint64_t client_ahead_share(struct curvine_file *f)
 {
     struct client_content *c = f->cv->content;
     struct client_readers *r = &c->readers;
+    if (loop_now(f->cv->loop) < f->parallel_until_ns)
+        return 0;
     uint64_t second = loop_now(f->cv->loop) / NS_PER_S + 1;
     for (unsigned i = 1; i <= 2 && r->second + i <= second; i++)
         r->counts[(r->second + i) % 2] = 0;

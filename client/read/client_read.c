@@ -13,6 +13,7 @@
 #include "base/hole.h"
 #include "client/cache/client_stamp.h"
 #include "client/read/client_read.h"
+#include "client/rpc/client_read_response.h"
 
 #define LAYOUTS_MAX 8 /* how often one READ restarts because its layout was outdated */
 #define SMALL_BYTES (128u << 10)
@@ -194,12 +195,22 @@ static int read_remote(struct client_io *io, const struct client_seg *s)
     return 0;
 }
 
+/* Returns the size of the next message of a large read. A worker sends whole checksum units without a copy, so the odd
+ * bytes at both ends get messages of their own. */
+static uint32_t aligned_bytes(const struct client_seg *s)
+{
+    const uint32_t step = s->offset % CLIENT_UNIT_BYTES ? CLIENT_UNIT_BYTES : CLIENT_IO_MAX;
+    const uint32_t n = min(s->n, step - s->offset % step);
+    return n < CLIENT_UNIT_BYTES ? n : n - n % CLIENT_UNIT_BYTES;
+}
+
 /* Reads a range through messages. Returns true if the READ has to wait; a part that ends then resumes it. */
 static bool read_by_message(struct client_io *io, struct client_seg *s)
 {
     if (io->outstanding >= bound(client_read_parts))
         return true;
-    s->n = min(s->n, CLIENT_IO_MAX);
+    if (io->request->length > CLIENT_IO_MAX)
+        s->n = aligned_bytes(s);
     io->error = read_remote(io, s);
     return false;
 }
@@ -372,6 +383,8 @@ void client_read(struct client_io *io)
     }
     if (q->length > INT32_MAX)
         q->length = INT32_MAX;
+    if (q->length > CLIENT_IO_MAX && q->file->users > 1)
+        q->file->parallel_until_ns = loop_now(io->cv->loop) + NS_PER_S;
     io->position = q->offset;
     atomic_store_explicit(&io->inode->layout.used, true, memory_order_relaxed);
     read_advance(io);

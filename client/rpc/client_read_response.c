@@ -7,8 +7,6 @@
 #include "base/hash.h"
 #include "wire/data_flags.h"
 
-#define UNIT_BYTES (1u << 16)
-
 /* Verifies the response's checksums: one for all of the data, or one for each unit of the block that it touches. */
 static bool checksums_match(uint32_t offset, const struct msg_block_read_response *a, const uint8_t *p)
 {
@@ -16,7 +14,7 @@ static bool checksums_match(uint32_t offset, const struct msg_block_read_respons
         return crc32c(0, p, a->length) == a->crc;
     uint32_t done = 0, unit = 0;
     while (done < a->length) {
-        uint32_t n = min(UNIT_BYTES - (offset + done) % UNIT_BYTES, a->length - done);
+        uint32_t n = min(CLIENT_UNIT_BYTES - (offset + done) % CLIENT_UNIT_BYTES, a->length - done);
         if ((unit + 1) * 4 > a->crcs.n || crc32c(0, p + done, n) != get_le32(a->crcs.p + (size_t)4 * unit))
             return false;
         done += n;

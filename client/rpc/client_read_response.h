@@ -5,6 +5,8 @@
 #include "rpc/rpc_conn.h"
 #include "wire/message.h"
 
+#define CLIENT_UNIT_BYTES (1u << 16) /* a worker stores one checksum for so many bytes */
+
 /* Checks a response. offset, n: of the request. Errors: -CV_BAD_MESSAGE; -CV_BAD_CHECKSUM the frame's data does not
  * match its checksums. */
 int client_read_check_response(const struct rpc_frame *frame, uint32_t offset, uint32_t n,

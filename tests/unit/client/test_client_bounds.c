@@ -138,6 +138,43 @@ TEST(readers_of_another_host_share_the_memory_and_fetch_nothing_twice)
     rig_stop(&rig);
 }
 
+enum { LARGE_READS = 3, LARGE_BYTES = 2 * RIG_BLOCK, SKEW = 100 };
+static struct flush large_reads[LARGE_READS];
+
+/* Runs on the library's loop, so no read begins before all are submitted. */
+static void submit_large_reads(struct curvine_request *q)
+{
+    for (unsigned i = 0; i < LARGE_READS; i++)
+        curvine_submit(q->user, &large_reads[i].q);
+}
+
+TEST(parallel_large_reads_of_another_host_fetch_only_into_their_own_buffers)
+{
+    static uint8_t got[LARGE_READS][LARGE_BYTES], base[sizeof(got)];
+    rig_start(&rig, 1, 1, false);
+    with_base(4 * sizeof(got));
+    struct curvine *cv = rig_client(&rig);
+    struct curvine_file *f = rig_open_file(cv, 0, O_RDONLY);
+    for (uint64_t i = 0; i < LARGE_READS; i++) {
+        large_reads[i].q = (struct curvine_request){.op = CURVINE_READ,
+                                                    .file = f,
+                                                    .offset = SKEW + i * LARGE_BYTES,
+                                                    .length = LARGE_BYTES,
+                                                    .buffer = got[i],
+                                                    .done = on_flushed};
+        sem_init(&large_reads[i].done, 0, 0);
+    }
+    struct curvine_request first = {.op = CURVINE_ADVISE, .file = f, .done = submit_large_reads, .user = cv};
+    curvine_submit(cv, &first);
+    for (unsigned i = 0; i < LARGE_READS; i++)
+        sem_wait(&large_reads[i].done);
+    rig_base_fill(base, RIG_FIRST_INODE, SKEW, sizeof(base));
+    ck_assert_uint_eq(first_difference(*got, base, sizeof(base)), sizeof(base));
+    /* Each read has a message for each MiB, and one for the odd bytes at each end. */
+    ck_assert_int_eq(rig.workers[0].count[MSG_block_read & 0x3f], LARGE_READS * ((LARGE_BYTES >> 20) + 2));
+    end_file(cv, f);
+}
+
 /* The window on this host grows to 128 MiB, whose sixteenth would be a whole block of the rig. */
 TEST(a_reader_of_another_host_has_the_owner_fetch_in_sixteenths_of_its_window)
 {

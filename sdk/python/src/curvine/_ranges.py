@@ -92,8 +92,11 @@ def _rounds(ranges: list[tuple[int, memoryview]]) -> Iterator[tuple[list[_Piece]
     pieces, size = [], 0
     for number in sorted(range(len(ranges)), key=lambda number: ranges[number][0]):
         offset, view = ranges[number]
-        for start in range(0, len(view), PIECE):
-            pieces.append(_Piece(number, start, offset + start, view[start:start + PIECE]))
+        start = 0
+        while start < len(view):
+            end = len(view) if len(view) - start <= PIECE else start + PIECE - (offset + start) % PIECE  # aligned bytes travel faster
+            pieces.append(_Piece(number, start, offset + start, view[start:end]))
+            start = end
             size += len(pieces[-1].view)
             if size >= ROUND:
                 yield pieces, size
