@@ -4,7 +4,10 @@
 load ../lib
 load ../own-cluster
 load ../restart
+load ../s3
 load ../tiers
+
+setup_file() { s3_install; }
 
 LARGE=20000001
 TOOLS=$CV_ROOT/tests/support/tools
@@ -12,6 +15,7 @@ TOOLS=$CV_ROOT/tests/support/tools
 eval "cluster_$(declare -f teardown)"
 teardown() {
     [ -z "${started[mapper]:-}" ] || end_process "${started[mapper]}"
+    [ -z "${started[loader]:-}" ] || end_process "${started[loader]}"
     ! mountpoint -q over || umount -l over
     ! mountpoint -q /proc/meminfo || umount /proc/meminfo
     [ -z "${LOOP:-}" ] || umount -l "$CLUSTER/worker/files"
@@ -24,7 +28,8 @@ bucket() {
     needs_root "backing files"
     [ -e "$CLUSTER/curvine.yaml" ] || up
     mkdir bucket
-    { head -c 10M /dev/urandom && printf 'the middle of the file' && head -c 10M /dev/urandom; } | head -c $LARGE >bucket/large
+    { head -c 10M /dev/urandom && printf 'the middle of the file' && head -c $LARGE /dev/urandom; } >bucket/large
+    truncate -s $LARGE bucket/large
     head -c 5000000 /dev/urandom >bucket/small
     c mount "file://$PWD/bucket" :/b
     port=$(free_port)
@@ -170,6 +175,23 @@ locked_files() { for pid in $(lockers); do grep "$CLUSTER" "/proc/$pid/maps"; do
     grep damaged "$CLUSTER"/log/*worker*
     c load :/b/large
     passes large
+}
+
+@test "damage on the disk is found while a model is gathered, before its file is passed through" {
+    LARGE=$((48 << 20))
+    bucket_on_own_disk
+    s3_start models # nothing is gathered for a store that is a directory
+    s3_put models large bucket/large
+    c umount :/b
+    c mount s3://models :/b "${s3_params[@]}"
+    c load :/b/large
+    damage
+    press
+    start loader "$TOOLS/load-in-jumps" "$large" bucket/large 12 # it reads nothing near the damage
+    until_ok 20 grep -qx read loader.log
+    until_ok 20 eval 'grep damaged "$CLUSTER"/log/*worker*'
+    stop loader || true
+    until_ok 20 passes large
 }
 
 @test "a file stays locked while it is mapped through an overlay" {

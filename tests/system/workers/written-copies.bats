@@ -5,6 +5,7 @@ load ../lib
 load ../masters
 load ../s3
 load ../hosts
+load ../restart
 
 setup_file() { s3_install; }
 
@@ -13,7 +14,7 @@ MiB=1048576
 eval "hosts_$(declare -f teardown)"
 teardown() {
     local name
-    for name in loader fuse1 fuse2; do [ -z "${started[$name]:-}" ] || stop "$name" || true; done
+    for name in loader fuse1 fuse2 fuse3; do [ -z "${started[$name]:-}" ] || stop "$name" || true; done
     hosts_teardown
     [ ! -e wrong ] # `is_local` is also called where it may fail
 }
@@ -96,6 +97,32 @@ is_local() {
             reads_all
         done
     done
+}
+
+@test "a file gets copies before its upload, and an open reader outlives their eviction, its mount's daemon and its worker" {
+    ATTACH=(--mode fs)
+    BLOCK=16MiB found 3
+    cvc sync pause :/b
+    head -c $((9 * MiB)) /dev/urandom >weights
+    cv_on 1 fs put weights :/b/weights
+    cvc load --everywhere :/b/weights
+    for reader in 2 3; do [ "$(copied $reader)" = 0 ] || break; done # the other one has the second replica
+    [ "$(copied $reader)" = $((9 * MiB)) ]
+    mount_on $reader
+    mount=m$reader
+    exec 8<"${!mount}/b/weights"
+    reads_on() { dd iflag=direct bs=1M count=2 status=none <&8 >>got; }
+    reads_on
+    crash "fuse$reader"
+    reads_on
+    cvc free :/b/weights || true # it fails for the replicas, which are not uploaded
+    until_ok 20 eval '(($(used $reader) < MiB))'
+    reads_on
+    cvc load --everywhere :/b/weights
+    reads_on
+    stop "w$reader" KILL
+    reads_on
+    cmp got weights
 }
 
 @test "a file that is being written gets no copies, and cv load says so" {
