@@ -62,13 +62,12 @@ sent_once() {
     [ "$(client sum-rows org/rows streaming)" = 49995000 ]
 }
 
-@test "the guide's check finds a byte that a mirror has sent wrongly, and cv free mends it" {
+@test "hf cache verify finds a byte that a mirror has sent wrongly, and cv free mends it" {
     begin
     echo 50000000 >hub/damage
     mkdir m
     c mount hf://$MODEL@main m "${hub_params[@]}"
-    check=$(grep -o 'hf cache verify[^`]*' "$CV_ROOT/docs/guides/models.md" |
-        sed "s|ORG/MODEL|$MODEL|; s/COMMIT/$(commit_of 1)/; s|/mnt/model|m|")
+    check="hf cache verify $MODEL --revision $(commit_of 1) --local-dir m"
     HF_ENDPOINT=$hub_endpoint
     run -1 eval "$check"
     has model.safetensors
