@@ -11,7 +11,7 @@ ROUNDS = setting("ROUNDS", 5)
 TITLES = {"curvine": "Curvine", "juicefs": "JuiceFS", "moosefs": "MooseFS", "hollow": "empty FUSE", "floor": "minimal server",
           "empty": "empty cache", "load": "`cv load`",
           "disk": "the disk", "beside": "with a local worker", "async": "minimal, not blocking", "mountpoint": "Mountpoint",
-          "tcp": "bare TCP copy", "daemon": "without passthrough", "s3": "S3 directly"}
+          "tcp": "bare TCP copy", "daemon": "without passthrough", "s3": "S3 directly", "other": "last release"}
 CUT_OFF = "†"  # marks the rate of a load that was stopped early, which is compared with nothing
 T = TypeVar("T")
 Figure = TypeVar("Figure", float, tuple[float, str])
