@@ -146,7 +146,7 @@ is_local() {
         pids+=($!)
     done
     for n in "${pids[@]}"; do wait "$n"; done
-    echo "sent: $(of_all read_bytes_total | xargs)"
+    echo "# the busiest worker has sent $(($(most read_bytes_total) * 100 / (16 * MiB))) % of the size" >&3
     (($(most read_bytes_total) <= 3 * (16 * MiB + 17)))
 }
 

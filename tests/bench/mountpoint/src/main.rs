@@ -14,7 +14,9 @@ use mountpoint_s3_fs::fuse::config::{FuseSessionConfig, MountPoint};
 use mountpoint_s3_fs::memory::{CandidateSize, PagedPool};
 use mountpoint_s3_fs::s3::config::{ClientConfig, PartConfig, Region, TargetThroughputSetting};
 use mountpoint_s3_fs::s3::{Bucket, S3Path};
-use mountpoint_s3_fs::{MountpointConfig, Runtime, S3FilesystemConfig, Superblock, SuperblockConfig};
+use mountpoint_s3_fs::{
+    MountpointConfig, Runtime, S3FilesystemConfig, Superblock, SuperblockConfig,
+};
 
 const PART_BYTES: usize = 8 << 20;
 const CACHE_BLOCK_BYTES: usize = 1 << 20;
