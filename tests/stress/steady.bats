@@ -9,7 +9,7 @@ load ../system/gateway
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
     cat >small.yaml <<'END'
 journal: {cache_bytes: 64MiB, memtable_bytes: 4MiB}
-master: {cache_bytes: 8MiB, flush_bytes: 1MiB, trash_ms: 1m}
+master: {memory_bytes: 1MiB, cache_bytes: 8MiB, flush_bytes: 1MiB, trash_ms: 1m}
 worker: {index_cache_bytes: 8MiB}
 END
     CV_TEST_BOUNDS=block_files=128,block_index_memtable_bytes=1048576,block_memory_bytes=2097152,client_catalog_bytes=1048576,history_bytes=262144
