@@ -81,6 +81,7 @@ uint64_t cvfs_eof_drop_begin(struct cvfs_eof *e, uint64_t offset, uint64_t now_n
     e->full_drop_until_ns = offset == 0 ? e->invalidated_until_ns : 0;
     e->padded_before_drop = e->padded;
     e->padded = CVFS_EOF_NONE;
+    e->refused_end = min(e->refused_end, offset);
     return offset;
 }
 
@@ -186,6 +187,21 @@ void cvfs_eof_updated(struct cvfs_eof *e, struct cvfs_call call, uint64_t now_ns
 void cvfs_eof_invalidated(struct cvfs_eof *e, uint64_t now_ns)
 {
     e->invalidated_until_ns = now_ns + CVFS_STALL_NS;
+}
+
+void cvfs_eof_refused(struct cvfs_eof *e, uint64_t offset, uint32_t requested)
+{
+    const uint64_t end = offset + requested;
+    const bool touches = offset <= e->refused_end && e->refused_offset <= end && e->refused_offset < e->refused_end;
+    if (e->dropping) /* the pages may go */
+        return;
+    e->refused_offset = touches ? min(e->refused_offset, offset) : offset;
+    e->refused_end = touches ? max(e->refused_end, end) : end;
+}
+
+bool cvfs_eof_is_repeated(const struct cvfs_eof *e, uint64_t offset, uint32_t requested)
+{
+    return requested <= (uint32_t)getpagesize() && e->refused_offset <= offset && offset < e->refused_end;
 }
 
 bool cvfs_eof_is_paused(const struct cvfs_eof *e, uint64_t now_ns)

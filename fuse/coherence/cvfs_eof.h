@@ -17,6 +17,8 @@
  * updates or invalidates the inode's attributes while the READ is under way (fuse_read_update_size). So such a READ
  * *pauses* the file: our responses to writes wait. A READ that may be older than the last update is refused, and the
  * kernel repeats it within the pause. From our response until the reader wakes up, invalidations wait too.
+ * A lowering is itself such an update. A read-ahead that begins behind the file's end would lower the size only to its
+ * own offset, and so spoil the READ of the true end. We refuse it.
  *
  * This is only the bookkeeping. The lock of the file's node guards it (cvfs_node.h).
  */
@@ -80,6 +82,8 @@ struct cvfs_eof {
     uint64_t full_drop_until_ns;
     /* The last call that updated the attributes; its tid is 0 if several threads did so lately. */
     struct cvfs_call updater;
+    /* The pages of the last refused READs. They stay in the kernel, so it repeats their READs without read-ahead. */
+    uint64_t refused_offset, refused_end;
     uint64_t paused_until_ns;
     bool is_lowering;                   /* a reader has its short response, and lowers the size when it wakes up */
     uint32_t reader_tid, reader_handle; /* the reader that lowers the size, by thread and by handle (cvfs_node.h) */
@@ -137,6 +141,11 @@ int cvfs_eof_short_read(struct cvfs_eof *e, uint64_t offset, uint32_t requested,
 void cvfs_eof_updated(struct cvfs_eof *e, struct cvfs_call call, uint64_t now_ns);
 /* Notes that we invalidate the attributes. */
 void cvfs_eof_invalidated(struct cvfs_eof *e, uint64_t now_ns);
+
+/* Notes that we refuse a READ of this range. */
+void cvfs_eof_refused(struct cvfs_eof *e, uint64_t offset, uint32_t requested);
+/* Returns whether this READ repeats a refused one. Any other may be a read-ahead. */
+bool cvfs_eof_is_repeated(const struct cvfs_eof *e, uint64_t offset, uint32_t requested);
 
 bool cvfs_eof_is_paused(const struct cvfs_eof *e, uint64_t now_ns);
 /* Returns whether a reader may still be about to lower the size. No other short READ may get its response until

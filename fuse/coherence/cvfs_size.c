@@ -349,7 +349,7 @@ static void delay_read(struct cvfs_size_thread *t, struct cvfs_probe *probes, st
             find_size(t, probes);
 }
 
-int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e)
+static int admit_read(struct cvfs_request *r, struct cvfs_eof *e)
 {
     const struct fuse_read_in *in = r->arg;
     const uint64_t now = clock_ns();
@@ -364,9 +364,26 @@ int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e)
     if (r->start_ns <
         max(cvfs_eof_pause(e, call_of(r), now), cvfs_node_truncated_by_ns(&r->fs->nodes, r->handle->inode)))
         return -EINTR;
+    const bool is_behind_end = end_of(r) > curvine_file_size(r->handle->file) && !r->fs->sizes.is_old_kernel;
+    if (is_behind_end && !cvfs_eof_is_repeated(e, in->offset, in->size))
+        return -EINTR;
+    /* No READ that is under way can lower the size further. After a repeated one, its thread's next READ can. */
+    if (is_behind_end)
+        cvfs_eof_updated(e, call_of(r), now);
+    else
+        cvfs_eof_invalidated(e, now);
     const bool is_read_ahead = in->size > (uint32_t)getpagesize();
     cvfs_eof_lower(e, end_of(r), r->in->pid, is_read_ahead ? 0 : (uint32_t)in->fh | CVFS_CALLER_HANDLE, now);
     return 0;
+}
+
+int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e)
+{
+    const struct fuse_read_in *in = r->arg;
+    const int refusal = admit_read(r, e);
+    if (refusal)
+        cvfs_eof_refused(e, in->offset, in->size);
+    return refusal;
 }
 
 /* ---- threads ---- */

@@ -811,6 +811,38 @@ two_hosts_and_descriptor() {
     UNPROBED=1 race shrink 2
 }
 
+# The stopped daemon finds both READs at once, that behind the end first.
+reads_ahead_behind_end() { # PAGES of that read-ahead
+    needs_new_kernel
+    two_hosts_and_descriptor
+    seq 100000 | head -c 200000 | tee content >"$B/f"
+    exec 7<>"$A/f"
+    shorten 5000
+    frozen=$(daemon_of "${started[a]}")
+    python3 -c 'import mmap, os, signal, sys
+daemon, pages = map(int, sys.argv[1:])
+os.kill(daemon, signal.SIGSTOP)
+os.posix_fadvise(7, 2 * mmap.PAGESIZE, pages * mmap.PAGESIZE, os.POSIX_FADV_WILLNEED)
+os.posix_fadvise(7, 0, 2 * mmap.PAGESIZE, os.POSIX_FADV_WILLNEED)
+os.kill(daemon, signal.SIGCONT)' "$frozen" "$1"
+    reads_right 8192
+}
+
+@test "on a mount that was given as a descriptor, a read-ahead behind the end gives no zeros" { reads_ahead_behind_end 8; }
+@test "on a mount that was given as a descriptor, nor does one of a single page" { reads_ahead_behind_end 1; }
+
+@test "on a mount that was given as a descriptor, a read behind the end finds nothing, and the next one no zeros" {
+    needs_new_kernel
+    two_hosts_and_descriptor
+    seq 100000 | head -c 200000 | tee content >"$B/f"
+    exec 7<>"$A/f"
+    shorten 5000
+    python3 -c 'import ctypes
+pread, found = ctypes.CDLL(None).pread, ctypes.create_string_buffer(100000)  # Python would retry
+assert pread(7, found, 100, ctypes.c_long(150000)) == 0
+assert pread(7, found, 100000, ctypes.c_long(0)) == 5000'
+}
+
 @test "on a mount that was given as a descriptor, two hosts that truncate, append and read at once agree" {
     needs_new_kernel
     two_hosts_and_descriptor
