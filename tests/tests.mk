@@ -28,14 +28,13 @@ affected: ## the quick tests that a change can affect (LIST=1: only list them; S
 programs-build: all tools
 check-build: programs-build bench-build unit-build sim-build
 
-check-long: deps servers ## all other tests, for hours and as root (T="bats-long accept": these parts, which long-status lists)
+check-long: deps servers ## all other tests, for hours and as root. It resumes on the same commit (T="bats-long accept": these parts)
 	$(if $(filter-out $(long_parts),$(T)),$(error no part $(filter-out $(long_parts),$(T)); there are $(long_parts)))
-	@CV_PASSED=$(passed) tests/support/run-steps check-long programs-build $(or $(T),$(long_parts))
+	@tests/support/long-parts $(if $(T),run $(T),resume $(long_parts))
 
 test_cache := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/curvine-tests
-passed     := $(test_cache)/passed
-long-status: ## when and at which commit each part of check-long last passed on this machine, the oldest first
-	@for part in $(long_parts); do printf '%-14s %s\n' $$part "$$(cat $(passed)/$$part 2> /dev/null || echo '(never)')"; done | LC_ALL=C sort -b -k 2
+long-status: ## which parts of check-long have passed on this commit, and where the others last did
+	@tests/support/long-parts status $(long_parts)
 
 # Servers of others that tests run. They are compiled or fetched once, which no file's time limit should pay.
 servers:
@@ -190,10 +189,10 @@ accept-faults_files   := partitions disks
 accept-mounts_files   := hosts writeback
 accept-history_files  := history
 accept-bucket_files   := bucket
-load_files            := bytes failures model ranks growth campaign pairs-% triples-%
+load_files            := bytes failures model ranks growth campaign steady pairs-% triples-%
 accept_files          := $(filter-out $(load_files) $(foreach part,$(filter accept-%,$(long_parts)),$($(part)_files)),\
     $(basename $(notdir $(wildcard tests/stress/*.bats))))
-.PHONY: accept accept-failover accept-faults accept-mounts accept-history accept-bucket accept-short soak hdfs power
+.PHONY: accept accept-failover accept-faults accept-mounts accept-history accept-bucket soak hdfs power
 accept: ## acceptance tests: kill loops with an oracle, applications (T=kill: any one file of tests/stress; KILLS=30)
 accept-failover: ## the same for failovers, members and snapshots (FAILOVERS=100)
 accept-faults: ## the same for network partitions and failing disks (CUTS=10)
@@ -204,13 +203,6 @@ accept accept-failover accept-faults accept-mounts accept-history accept-bucket:
 	@KILLS=$(or $(KILLS),30) $(run_alone) $(patsubst %,tests/stress/%.bats,$(or $(T),$($@_files)))
 
 accept: python-install
-
-accept-short: all tools ## a few minutes of them
-	@KILLS=$(or $(KILLS),6) OBJECTS=$(or $(OBJECTS),300) LARGEST=$(or $(LARGEST),70000000) FAILOVERS=$(or $(FAILOVERS),6) ROUNDS=2 SNAPSHOT_MB=200 \
-	    $(run_alone) $(patsubst %,tests/stress/%.bats,kill bucket damage failover members snapshot)
-	@CUTS=2 FILTER='^(the leader.*both|clients|one way: a leader|fsync.*leader|the disk of the leader.s master|the disks of all)' \
-	    $(run_alone) tests/stress/partitions.bats tests/stress/disks.bats
-	@FILTER='^(git|tar|SQLite|fio)' $(run_alone) tests/stress/apps.bats
 
 .PHONY: upgrade
 upgrade: all tools servers ## a rolling upgrade from 0.7 under load, and the way back; as root (SEED=n)

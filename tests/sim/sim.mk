@@ -35,14 +35,14 @@ $(NOISE): $(call objs,tests/fuzz/fuzz_raft_message.c tests/fuzz/noise.c) $(sim_l
 	$(call say,LD,$@)
 	$(Q)$(CC) $(ldflags) $(LDFLAGS) $^ $(all_libs) -o $@
 
-.PHONY: sim sim-build sim-check sim-cases sim-nightly sim-coverage sim-mutants
+.PHONY: sim sim-build sim-check sim-cases sim-coverage sim-mutants
 sim: $(SIM) $(if $(SEED),,$(SIM_MUTANTS)) ## simulate the cluster: 10,000 seeds and all mutants (SEED=42: replay one; SIM_ARGS="-v crash=0")
 ifneq ($(SEED),)
 	@$(SIM) seed $(SEED) $(SIM_ARGS)
 else
 	@$(SIM) cases
 	@$(SIM) file tests/sim/seeds.txt
-	@$(SIM) seeds 1 10000 $(SIM_ARGS)
+	@$(SIM) seeds 1 $(or $(SEEDS),10000) $(SIM_ARGS)
 	@tests/sim/gate-test $(SIM_MUTANTS) tests/sim/mutants.txt
 	@$(SIM_MUTANTS) gate tests/sim/mutants.txt
 endif
@@ -60,9 +60,6 @@ sim-check: sim-build
 
 sim-cases: $(SIM)
 	@$(SIM) cases
-
-sim-nightly: $(SIM) ## simulate a million seeds
-	@$(SIM) seeds 1 1000000 $(SIM_ARGS)
 
 # Measure the gate's rates anew, after faults or parameters changed.
 sim-mutants: $(SIM_MUTANTS)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # A bucket of a real S3 server through the mount: every file equal, every byte fetched once, the second pass without the
 # server, and 32 readers at once on cold data.
-# OBJECTS, LARGEST: how many objects, bytes of the largest (default 10,000 and 1 GiB; "make accept-short" takes less).
+# OBJECTS, LARGEST: how many objects, bytes of the largest (default 10,000 and 1 GiB).
 load ../system/lib
 load ../system/s3
 load cluster

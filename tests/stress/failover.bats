@@ -3,7 +3,7 @@
 # share their names, and under a mount. No client may see an error that a file system cannot give, nothing acknowledged may
 # be lost or doubled, and the history of all of them must be linearizable (tests/support/tools/linear.h). How long failovers take is
 # printed: from the signal to the first acknowledged change that was begun after it, of any client and of each.
-# FAILOVERS: kills (default 100; "make accept-short" takes a few; a third of it for the others).
+# FAILOVERS: kills (default 100; a third of it for the others).
 load ../system/lib
 load cluster
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # kill -9 of each daemon, and of all, in a loop under 40 mutating clients: no answer may be wrong, nothing acknowledged
 # lost or doubled. The oracle is cv-oracle (tests/support/tools), whose log of acknowledgements no daemon knows of.
-# KILLS: how often (default 30; "make accept-short" takes fewer).
+# KILLS: how often (default 30).
 # run-bats: once
 load ../system/lib
 load cluster
