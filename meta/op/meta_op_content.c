@@ -163,16 +163,13 @@ static bool grant_move(struct grant *g, uint32_t k, const struct msg_write_grant
     return true;
 }
 
-/*
- * Chooses the workers for a new block. An older writer that cannot mark replicas stale would fail if any replica fails.
- * So it gets one replica, and the repair adds more.
- */
+/* Chooses the workers for a new block. */
 static void grant_choose(struct grant *g, uint32_t k, const struct msg_write_grant *msg)
 {
     struct meta *m = g->u->m;
     struct meta_extent *row = &g->blocks[k].row;
     bool spreads = m->replicas.spread != NULL;
-    uint32_t wanted = spreads && !(msg->flags & GRANT_MARKS) ? 1 : replicas_written(m, &g->inode);
+    uint32_t wanted = replicas_written(m, &g->inode);
     row->replica_count = m->place(m->place_arg, g->inode.id, g->blocks[k].block, grant_near(g, msg),
                                   spreads ? 1 : wanted, row->replicas);
     if (!spreads || wanted == 1 || !row->replica_count)
@@ -214,13 +211,12 @@ static bool grant_unchecked(const struct grant *g)
 
 /*
  * Returns the extent flags that the grant sets. An overwrite sets EXTENT_UNSETTLED, since the replicas may then differ
- * (meta_replica.h). Older writers do not announce overwrites, so all their grants set it.
+ * (meta_replica.h).
  */
 static uint32_t grant_flags(const struct grant *g, uint32_t k)
 {
     const struct msg_write_grant *msg = &g->u->q->message.write_grant;
-    bool overwrites = msg->flags & GRANT_OVERWRITE && g->blocks[k].block == msg->first_block;
-    return overwrites || !(msg->flags & GRANT_MARKS) ? EXTENT_UNSETTLED : 0;
+    return msg->flags & GRANT_OVERWRITE && g->blocks[k].block == msg->first_block ? EXTENT_UNSETTLED : 0;
 }
 
 /* Does the writer request a new epoch for this block (GRANT_RENEW)? It has then committed the block's length, so
@@ -344,8 +340,6 @@ int op_write_grant(struct run *u)
         return r;
     if (r && delegation_may_refuse(u, &g.inode))
         return -CV_TOO_MUCH_UNSAVED;
-    if (h && !was_acknowledged(u))
-        h->session->keeps_grants = !(msg->flags & GRANT_MARKS);
     uint64_t from = handle_granted(&u->m->sessions, msg->inode, u->q->caller.session);
     for (uint32_t k = 0; k < g.count; k++) {
         g.blocks[k].ours =

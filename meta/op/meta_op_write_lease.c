@@ -6,8 +6,7 @@
  *
  * A write handle may have the lease from its open until its session yields. So a sole writer sends no request, and a
  * new leader needs no record (handle_returns). A session that stops renewing loses the lease, and the master refuses
- * its later commits. Clients of version 0.1 get no notices, and take no part. The leader takes the lease too
- * (meta_pause.h).
+ * its later commits. The leader takes the lease too (meta_pause.h).
  */
 #include <errno.h>
 
@@ -36,30 +35,12 @@ static void note_other_writer(const struct run *u, struct handle *h, struct queu
         queue->first = h;
 }
 
-/* Delays the write lease of an older client while an upload runs. Such a client keeps its grants, so it may change any
- * block once it has the lease. Errors: -CV_STORE_WORKS it must wait for the upload. */
-static int await_upload(struct run *u, uint64_t inode)
-{
-    struct meta_inode i;
-    if (!session_find(&u->m->sessions, u->q->caller.session)->keeps_grants)
-        return 0;
-    int r = read_inode(u, inode, &i);
-    if (r == 0)
-        r = writeback_admit_blocks(u, &i, (struct block_range){0, UINT64_MAX}, false);
-    if (r <= 0 || (r = put_reserve(u, 1, PUT_INODE_BYTES)) < 0)
-        return r == -ENOENT ? 0 : r;
-    i.epoch = next_epoch(u, &i); /* invalidates the running upload */
-    put_inode_without_notice(u, &i);
-    put_op(u, REDO_writeback, i.id, 0, 0);
-    return 0;
-}
-
 int op_write_turn(struct run *u)
 {
     const struct msg_write_turn *msg = &u->q->message.write_turn;
     struct msg_write_turn_response *a = &u->q->response.write_turn;
     if (u->dry)
-        return await_upload(u, msg->inode);
+        return 0;
     uint64_t session = u->q->caller.session;
     struct link *handles = link_table_find(&u->m->sessions.inodes, msg->inode);
     struct queue queue = {.position = UINT64_MAX};
@@ -82,9 +63,6 @@ int op_write_turn(struct run *u)
         notice_write_lease(u, msg->inode, queue.first->session->link.key, false);
         return 0;
     }
-    int r = msg->want ? await_upload(u, msg->inode) : 0;
-    if (r < 0)
-        return r == -CV_STORE_WORKS ? 0 : r;
     a->granted = msg->want && notice_reachability(u, session) == REACHABLE_NOW;
     a->wanted = queue.first != NULL;
     for (struct link *l = handles; l && a->granted; l = link_table_next(l)) {

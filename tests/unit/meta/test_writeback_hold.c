@@ -30,7 +30,6 @@ struct client {
     uint64_t session, handle;
     struct rec_written_length grants[2]; /* epoch 0: none */
     bool dirty[2], yielded, silent;
-    bool old;            /* it keeps its grants when it yields */
     uint64_t emptied_ns; /* it is inside a cp */
 };
 
@@ -123,8 +122,7 @@ static bool asks_for_turn(struct world *w, struct client *c, bool want)
     commits(w, c);
     went(w, AS(w, c, write_turn, .inode = scene.inode, .want = want));
     c->yielded = !ANSWER(w, write_turn).granted;
-    if (!c->old)
-        memset(c->grants, 0, sizeof(c->grants));
+    memset(c->grants, 0, sizeof(c->grants));
     return !c->yielded;
 }
 
@@ -179,7 +177,7 @@ static bool writes(struct world *w, struct client *c, uint32_t block)
         return false;
     if (!c->grants[block].epoch) {
         if (!went(w, AS(w, c, write_grant, .inode = scene.inode, .handle = c->handle, .first_block = block, .count = 1,
-                        .flags = c->old ? 0 : GRANT_MARKS | GRANT_WAITS)))
+                        .flags = GRANT_MARKS | GRANT_WAITS)))
             return false;
         rec_for_each (extent, e, &ANSWER(w, write_grant).layout.extents)
             c->grants[block] = (struct rec_written_length){block, e.version, e.epoch, BLOCK};
@@ -397,16 +395,6 @@ RULE(a_hold_outlives_the_leader, ATTACHMENT_FS, never_holds, LOST)
     UNTIL(w, writes(w, one, 0));
     fail_over(w);
     UNTIL(w, writes(w, one, 1));
-    arrives(w);
-}
-
-RULE(a_client_that_keeps_its_grants_gets_the_turn_after_all_is_copied, ATTACHMENT_FS, change_does_not_wait, MIXES)
-{
-    one->old = true;
-    memset(one->grants, 0, sizeof(one->grants));
-    writes_all(w, one);
-    UNTIL(w, uploading(w));
-    writes_all(w, one);
     arrives(w);
 }
 
