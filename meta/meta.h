@@ -244,7 +244,6 @@ union meta_response {
     struct msg_worker_duty_response worker_duty;
     struct msg_worker_blocks_response worker_blocks;
     struct msg_stop_check_response stop_check;
-    struct msg_move_begin_response move_begin;
     struct msg_replica_stale_response replica_stale;
     struct msg_replica_list_response replica_list;
     struct msg_repair_scan_response repair_scan;

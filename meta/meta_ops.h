@@ -76,8 +76,6 @@ enum meta_once { META_FREE, META_ONCE, META_ONCE_MAYBE, META_ONCE_ADMIN, META_HE
     OP(worker_blocks,     READ,   FREE)           \
     OP(stop_check,        READ,   FREE)           \
     OP(evict,             APPLIER, ONCE_ADMIN)     \
-    OP(move_begin,        APPLIER, ONCE_ADMIN)     \
-    OP(move_end,          APPLIER, ONCE_ADMIN)     \
     OP(replica_stale,     APPLIER, FREE)           \
     OP(replica_found,     APPLIER, HEADLESS)       \
     OP(replica_report,    APPLIER, HEADLESS)       \

@@ -1,17 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Operations that take a worker out of the cluster. The repair moves the blocks of a worker that drains
- * (meta_op_copy.c). Earlier releases of cv copy the data themselves, with move_begin and move_end.
+ * (meta_op_copy.c).
  *
  *      worker_duty(DRAINING)    the worker gets no new blocks
  *      worker_blocks            which rows still name it
- *      move_begin               the row gets a new epoch; the caller copies the block under it and syncs the copy
- *      move_end                 if the row still has that epoch, it names the new worker
  *      worker_duty(REMOVED)     the worker leaves the map and cannot register again
- *
- * Every grant, every truncation of the block and every other move_begin changes the epoch, so move_end never accepts an
- * outdated copy. A file that is open for writing does not move: its worker may have acknowledged bytes that the row
- * does not count yet, and the first request under a new epoch would truncate them.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -148,108 +142,4 @@ int op_stop_check(struct run *u)
     u->q->response.stop_check = (struct msg_stop_check_response){wire_list_of(&u->q->data, a.unreadable.count),
                                                                  a.down_blocks, at.inode, at.index};
     return r;
-}
-
-/* --- moving a block ----------------------------------------------------------------------------------------------- */
-
-struct move {
-    struct meta_inode inode;
-    uint32_t index;
-    struct meta_extent row;
-};
-
-static int move_read(struct run *u, uint64_t inode, uint32_t index, uint64_t from, struct move *ret)
-{
-    ret->index = index;
-    int r = may_drain(u);
-    if (r == 0)
-        r = read_inode(u, inode, &ret->inode);
-    if (r == 0)
-        r = extent_read(u, inode, index, &ret->row);
-    return r < 0 ? r : extent_held_by(&ret->row, from) ? 0 : -ENOENT;
-}
-
-/* Put the row under the file's next epoch. Content and times stay as they are. */
-static int move_put(struct run *u, struct move *m)
-{
-    int r = put_reserve(u, 2, PUT_INODE_BYTES + EXTENT_BYTES);
-    if (r < 0)
-        return r;
-    m->row.epoch = m->inode.epoch = next_epoch(u, &m->inode);
-    extent_put(u, m->inode.id, m->index, &m->row);
-    put_inode(u, &m->inode);
-    put_op(u, REDO_fence, m->inode.id, 1, m->inode.epoch);
-    return 0;
-}
-
-/* May a client be writing the file? A new leader assumes so until all sessions have reported their open files. */
-static bool may_be_written(const struct meta *m, uint64_t inode)
-{
-    return m->sessions.unreported || handle_writer(&m->sessions, inode, 0);
-}
-
-static int name_writer(struct run *u, const struct move *m)
-{
-    int r = writer_describe(u->m, handle_writer(&u->m->sessions, m->inode.id, 0), &m->row, &u->q->data);
-    u->q->response.move_begin.writer = key_of(u->q->data.p, (uint32_t)u->q->data.n);
-    return r;
-}
-
-/* Returns the best worker that accepts data and has no copy of the block yet, or 0. */
-static uint64_t choose_target(const struct meta *meta, const struct move *m)
-{
-    uint64_t order[META_REPLICAS_MAX + 1];
-    uint32_t n =
-        meta->place ? meta->place(meta->place_arg, m->inode.id, m->index, 0, m->row.replica_count + 1, order) : 0;
-    for (uint32_t k = 0; k < n; k++)
-        if (!extent_held_by(&m->row, order[k]))
-            return order[k];
-    return 0;
-}
-
-int op_move_begin(struct run *u)
-{
-    const struct msg_move_begin *msg = &u->q->message.move_begin;
-    struct msg_move_begin_response *a = &u->q->response.move_begin;
-    uint8_t replicas[META_REPLICAS_MAX * 8];
-    struct move m;
-    int r = move_read(u, msg->inode, msg->index, msg->from, &m);
-    if (r < 0 || u->dry)
-        return r;
-    if (may_be_written(u->m, msg->inode))
-        return name_writer(u, &m);
-    a->to = choose_target(u->m, &m);
-    if (!a->to)
-        return -ENOSPC;
-    for (uint32_t k = 0; k < m.row.replica_count; k++)
-        put_le64(replicas + 8ul * k, m.row.replicas[k]);
-    r = buf_append(&u->q->data, replicas, 8ul * m.row.replica_count);
-    if (r == 0)
-        r = move_put(u, &m);
-    a->block = extent_block(u->m, &m.inode, m.index, &m.row);
-    a->replicas = key_of(u->q->data.p, (uint32_t)u->q->data.n);
-    a->holes = m.row.holes;
-    return r;
-}
-
-int op_move_end(struct run *u)
-{
-    const struct msg_move_end *msg = &u->q->message.move_end;
-    const struct rec_block *copy = &msg->block;
-    struct meta_worker_row target;
-    struct move m;
-    int r = move_read(u, copy->inode, copy->index, msg->from, &m);
-    if (r < 0 || u->dry)
-        return r;
-    bool same =
-        m.row.version == copy->version && m.row.epoch == copy->epoch && m.row.valid_length == copy->valid_length;
-    bool takes_it =
-        read_worker_row(u, msg->to, &target) == 0 && target.duty == WORKER_SERVING && !extent_held_by(&m.row, msg->to);
-    if (!same || !takes_it || may_be_written(u->m, copy->inode))
-        return -CV_STALE_EPOCH;
-    for (uint32_t k = 0; k < m.row.replica_count; k++)
-        if (m.row.replicas[k] == msg->from)
-            m.row.replicas[k] = msg->to;
-    extent_forget_stale(&m.row, msg->to);
-    return move_put(u, &m); /* the higher epoch lets blocks_check delete the old copy */
 }

@@ -128,6 +128,8 @@ has_rotated() {
     grep -v '^#' "$COMPAT/interface.txt" | cut -d' ' -f3- | LC_ALL=C sort -u >released.txt
     local gone=(
         "op fuse curvine_fuse_op_seconds notify_reply" # the kernel no longer gets the question
+        "op master curvine_master_op_seconds move_begin" # only a cv that is now refused sent it
+        "op master curvine_master_op_seconds move_end"   # the same
         "option fuse.passthrough = false"              # now checked, and so the default
         "option journal.listen = 0.0.0.0"              # now IPv6, too
         "option master.connections_max = 16384"        # now higher

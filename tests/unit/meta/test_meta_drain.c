@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moving a block between workers: the master never accepts a copy that may be outdated. */
+/* Draining and removing a worker, and the replicas that a row accepts. */
 #include "tests/unit/meta/meta_rig.h"
 
 #include <fcntl.h>
@@ -53,59 +53,20 @@ static void start(void)
     write_and_close();
 }
 
-static struct rec_block begin(void)
-{
-    ck_assert_int_eq(SEND(&g, move_begin, .inode = inode, .from = OLD), 0);
-    ck_assert_uint_eq(g.q.response.move_begin.to, NEW);
-    return g.q.response.move_begin.block;
-}
-
-static int end(struct rec_block copy)
-{
-    return SEND(&g, move_end, .block = copy, .from = OLD, .to = NEW);
-}
-
 static uint32_t blocks_of(uint64_t worker)
 {
     ck_assert_int_eq(SEND(&g, worker_blocks, .worker = worker), 0);
     return g.q.response.worker_blocks.blocks.count;
 }
 
-TEST(whatever_may_have_changed_the_block_makes_the_copy_void)
+TEST(a_worker_that_registers_again_still_drains_and_has_its_blocks)
 {
     start();
-    struct rec_block copy = begin();
-    write_and_close();
-    ck_assert_int_eq(end(copy), -CV_STALE_EPOCH);
-
-    copy = begin();
-    ck_assert_int_eq(SEND(&g, setattr, .inode = inode, .valid = SETATTR_SIZE, .size = 10), 0);
-    ck_assert_int_eq(end(copy), -CV_STALE_EPOCH);
-
-    copy = begin();
-    struct rec_block second = begin(); /* its first write empties the target */
-    ck_assert_int_eq(end(copy), -CV_STALE_EPOCH);
-
-    uint64_t handle = open_to_write();
-    ck_assert_int_eq(end(second), -CV_STALE_EPOCH);
-    ck_assert_int_eq(SEND(&g, close, .inode = inode, .handle = handle), 0);
+    ck_ok(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_DRAINING));
+    put_worker(OLD, 2);
+    ck_assert_int_eq(meta_worker_duty(g.m, OLD), WORKER_DRAINING);
     ck_assert_uint_eq(blocks_of(OLD), 1);
-
-    ck_assert_int_eq(end(second), 0);
-    ck_assert_int_eq(end(second), -ENOENT);
-    ck_assert_uint_eq(blocks_of(OLD), 0);
-    ck_assert_uint_eq(blocks_of(NEW), 1);
-    rig_fini(&g);
-}
-
-TEST(no_block_moves_to_a_worker_that_began_to_drain_meanwhile)
-{
-    start();
-    struct rec_block copy = begin();
-    ck_assert_int_eq(SEND(&g, worker_duty, .worker = NEW, .duty = WORKER_DRAINING), 0);
-    put_worker(NEW, 2); /* it registers again, and still drains */
-    ck_assert_int_eq(end(copy), -CV_STALE_EPOCH);
-    ck_assert_int_eq(SEND(&g, move_begin, .inode = inode, .from = OLD), -ENOSPC);
+    ck_assert_uint_eq(blocks_of(NEW), 0);
     rig_fini(&g);
 }
 
@@ -115,7 +76,7 @@ TEST(a_removal_needs_a_drain_and_an_administrator)
     ck_assert_int_eq(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_REMOVED), -EINVAL);
     g.head.uid = 1000;
     ck_assert_int_eq(SEND(&g, worker_duty, .worker = OLD, .duty = WORKER_DRAINING), -EPERM);
-    ck_assert_int_eq(SEND(&g, move_begin, .inode = inode, .from = OLD), -EPERM);
+    ck_assert_int_eq(SEND(&g, worker_blocks, .worker = OLD), -EPERM);
     rig_fini(&g);
 }
 
