@@ -126,7 +126,7 @@ struct forgetting {
     uint64_t shown_below; /* a mount may have got the ids below this one from an earlier leader */
     struct mounted mounted;
     uint64_t responded_ns; /* when all mounts had last answered the query which inodes they use, or had no query */
-    bool mounts_respond;   /* All mounts have answered that query a moment ago. An older mount never answers. */
+    bool mounts_respond;   /* all mounts have answered that query a moment ago */
     uint64_t names_max, period_began_ns;
     bool is_due;            /* the names have exceeded the bound, and are not yet well below it */
     uint64_t files;         /* the files forgotten since the start */

@@ -22,8 +22,8 @@ static bool opens(const struct curvine_request *q)
     return q->op == CURVINE_OPEN || q->op == CURVINE_CREATE;
 }
 
-/* Reads from a lookup's response for how long the name may be cached as missing. An older master does not say, and the
- * session's lease time is used then. */
+/* Reads from a lookup's response for how long the name may be cached as missing. If it does not say, the
+ * session's lease time is used. */
 static void take_absent(struct client_call *call, const struct rpc_frame *f)
 {
     struct msg_lookup_response a;

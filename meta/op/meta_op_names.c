@@ -236,12 +236,6 @@ int op_symlink(struct run *u)
     return make_node(u, msg->parent, &n, REDO_symlink, &a->attr, &a->parent);
 }
 
-/* Is this a client's temporary name? An older client renames it at once, and only the final name should go to the bucket. */
-static bool is_temporary(struct text name)
-{
-    return text_equal((struct text){name.p, min(name.n, TEXT(TEMPORARY_NAME).n)}, TEXT(TEMPORARY_NAME));
-}
-
 int op_link(struct run *u)
 {
     const struct msg_link *msg = &u->q->message.link;
@@ -250,7 +244,7 @@ int op_link(struct run *u)
     char key[META_ORIGIN_KEY_MAX];
     int r = read_target(u, msg->inode, &i);
     if (r == 0 && !i.nlink && S_ISREG(i.mode) && !(i.flags & INODE_STAGED) && writeback_goes_first(u, i.attachment) &&
-        check_name(msg->name) == 0 && !is_temporary(msg->name)) {
+        check_name(msg->name) == 0) {
         const struct msg_publish same = {msg->head, msg->inode, msg->parent, msg->name, KEY_NOT_FOUND};
         a->lease_ms = u->m->options.lease_ms;
         return publish(u, &same, &a->attr, &a->parent);

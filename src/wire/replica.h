@@ -12,7 +12,7 @@
 
 /* The bits of write_grant.flags. */
 enum grant_flag {
-    GRANT_MARKS = 1, /* every writer sets it: without it, a master of 0.7 gives a new block only one replica */
+    GRANT_MARKS = 1,     /* every writer sets it: without it, a master of 0.7 gives a new block only one replica */
     GRANT_OVERWRITE = 2, /* the writer will overwrite bytes of first_block that it or others wrote before */
     GRANT_RENEW = 4, /* first_block gets a new epoch, so that workers refuse an earlier write that is still in flight */
     GRANT_ANNOUNCES = 8, /* the writer changes no byte below the size without GRANT_IN_PLACE */

@@ -24,7 +24,7 @@
 
 /* An append waits this long for each MiB of the object, which has to be sent again. */
 #define APPEND_MIB_NS (2000 * WRITEBACK_MS)
-/* The longest delay of an append, since a flush of version 0.4 gives up after 90 s. */
+/* The longest delay of an append. */
 #define APPEND_MAX_NS (60000 * WRITEBACK_MS)
 /* After a new file was renamed or removed, other new files count as temporary for this long. */
 #define SHORT_LIVED_NS (60000 * WRITEBACK_MS)

@@ -115,13 +115,10 @@ bool writeback_early_has_grown(const struct writeback_item *t)
     return t->row.parts && t->inode.size >= t->row.done_bytes + bound(writeback_early_bytes) && !has_unwritten_space(t);
 }
 
-/* A continued upload may omit the flag WRITEBACK_AGAIN only from feature level META_LEVEL_TEMP_PREFIXES on. Below that
- * level, workers of version 0.5 may run, which need the flag to search for orphaned multipart uploads. */
 bool writeback_early_continues(const struct writeback_offer *o, const struct writeback_item *t)
 {
     const struct meta_writeback_row *row = &t->row;
-    return t->u->m->level >= META_LEVEL_TEMP_PREFIXES && writeback_is_early(row) && row->upload_id.n && !row->task_id &&
-           row->worker == o->msg->worker;
+    return writeback_is_early(row) && row->upload_id.n && !row->task_id && row->worker == o->msg->worker;
 }
 
 void writeback_early_adopt(struct writeback_item *t)
