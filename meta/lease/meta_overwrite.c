@@ -1,22 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides which grants and commits overwrite bytes (meta_overwrite.h). */
+/* Decides which commits overwrite bytes, and stops writers that may overwrite (meta_overwrite.h). */
 #include "meta/lease/meta_overwrite.h"
-
-#include "wire/replica.h"
-
-/* Clients of version 0.3 and before do not announce overwrites, so all their grants allow them. */
-bool overwrite_is_granted(const struct msg_write_grant *msg)
-{
-    return msg->flags & GRANT_IN_PLACE || !(msg->flags & GRANT_ANNOUNCES);
-}
-
-bool overwrite_by_grant(const struct meta_inode *i, const struct msg_write_grant *msg)
-{
-    if (!overwrite_is_granted(msg))
-        return false;
-    return msg->flags & GRANT_IN_PLACE || i->flags & INODE_HAS_INLINE ||
-           (uint64_t)msg->first_block << block_shift_of(i) < i->size;
-}
 
 bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct text after)
 {

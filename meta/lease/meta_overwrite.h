@@ -11,9 +11,6 @@
 
 #include "meta/meta_core.h"
 
-/* overwrite_is_granted(): may the writer overwrite after this grant? overwrite_by_grant(): does the grant count as an overwrite? */
-bool overwrite_is_granted(const struct msg_write_grant *msg);
-bool overwrite_by_grant(const struct meta_inode *i, const struct msg_write_grant *msg);
 /* Does new inline content change a byte below the size? */
 bool overwrite_by_inline(const struct meta_inode *i, struct text before, struct text after);
 

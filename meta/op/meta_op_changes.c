@@ -133,7 +133,7 @@ static bool may_claim(const struct changes_run *t, const struct meta_inode *d)
     return !m->full && !u->q->rights.squash /* a mount does not squash ids */ && u->now_ns >= m->no_claims_until_ns &&
            t->log.ids_to && is_plain_and_empty(d) && attachment_allows_early(u, d->attachment) &&
            !writeback_is_at_cutoff(u, d->attachment) && !eviction_limit(m, d->attachment) &&
-           (!u->q->one_user || d->uid == t->msg.head.uid) && (t->msg.budgets || !quota_within(u, d)) &&
+           (!u->q->one_user || d->uid == t->msg.head.uid) &&
            !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id) && !catalog_has(u, d);
 }
 
@@ -180,7 +180,7 @@ static struct text choose_workers(const struct changes_run *t)
     struct meta_spread s = {.inode = t->log.ids_from, .block = (uint32_t)t->log.sequence, .wanted = REPLICAS_MAX};
     if (m->place)
         s.count = m->place(m->place_arg, s.inode, s.block, t->msg.near, m->options.replicas, s.workers);
-    if (s.count && t->msg.marks && m->replicas.spread)
+    if (s.count && m->replicas.spread)
         m->replicas.spread(m->replicas.arg, &s);
     for (uint32_t k = 0; k < s.count; k++)
         if (meta_worker_duty(m, s.workers[k]) != WORKER_SERVING)

@@ -260,7 +260,7 @@ static void grant_put(struct grant *g)
 {
     struct run *u = g->u;
     struct meta_inode *i = &g->inode;
-    const bool overwrites = overwrite_by_grant(i, &u->q->message.write_grant);
+    const bool overwrites = u->q->message.write_grant.flags & GRANT_IN_PLACE;
     if (overwrites)
         i->overwrites++;
     /*
@@ -314,7 +314,7 @@ static int grant_await_upload(struct grant *g, const struct msg_write_grant *msg
 {
     struct run *u = g->u;
     const struct block_range blocks = {g->blocks[0].block, (uint64_t)msg->first_block + msg->count};
-    bool patient = msg->flags & GRANT_WAITS && !handle_shared(&u->m->sessions, msg->inode, u->q->caller.session);
+    bool patient = !handle_shared(&u->m->sessions, msg->inode, u->q->caller.session);
     return writeback_admit_blocks(u, &g->inode, blocks, patient);
 }
 
@@ -346,7 +346,7 @@ int op_write_grant(struct run *u)
             !grant_move(&g, k, msg) && !grant_renews(&g, k) && g.blocks[k].old && from && g.blocks[k].row.epoch >= from;
         g.fresh += !g.blocks[k].ours || grant_unsettles(&g, k);
     }
-    if (g.fresh || overwrite_by_grant(&g.inode, msg)) {
+    if (g.fresh || msg->flags & GRANT_IN_PLACE) {
         r = grant_unchecked(&g) ? -CV_NO_SPACE : grant_place(&g, msg);
         if (r == 0)
             r = put_reserve(u, g.fresh + 1, PUT_INODE_BYTES + (uint64_t)g.fresh * EXTENT_BYTES);
@@ -357,7 +357,7 @@ int op_write_grant(struct run *u)
     if (h) { /* Update the handle even if no row has changed: the end of a copy may have given a row a later epoch. */
         h->granted = from ?: g.inode.epoch;
         h->granted_to = g.inode.epoch;
-        h->overwrites |= overwrite_is_granted(msg);
+        h->overwrites |= (msg->flags & GRANT_IN_PLACE) != 0;
     }
     u->result.inode = msg->inode;
     u->result.other = g.inode.epoch;
@@ -549,12 +549,10 @@ static void commit_times(const struct run *u, const struct meta_inode *before, c
 /* Finalizes the file if the commit says so. Returns whether *i has changed. */
 static bool commit_finalize(struct run *u, struct meta_inode *i, const struct msg_write_commit *msg)
 {
-    const struct handle *h = write_handle(u, msg->handle, i->id);
     if (msg->finalize == COMMIT_LOST)
         return writeback_lost(u, i, msg->handle);
     if (msg->finalize != COMMIT_FINALIZES)
-        return h && msg->valid & COMMIT_CLOSE && release_finalizes(u, h) &&
-               writeback_finalize(u, i, FINALIZER_RELEASE, msg->handle);
+        return false;
     overwrite_renew(u, i, u->q->caller.session);
     return writeback_finalize(u, i, FINALIZER_HANDLE, msg->handle);
 }

@@ -96,7 +96,6 @@ static int handle_new(struct run *u, const struct meta_inode *i, uint32_t flags,
     int r = handle_add(t, s, number, i->id, flags, &h);
     if (r < 0)
         return u->logged && r == -ENFILE ? 0 : r;
-    s->finalizes |= (u->q->message.head.flags & OP_FINALIZES) != 0;
     h->orphan = i->flags & INODE_ORPHAN;
     h->overwrites = u->logged && handle_writes(h); /* a mount announces no overwrites under a delegation */
     h->inherited = s->opens_again;
@@ -266,17 +265,6 @@ int op_create(struct run *u)
     return r;
 }
 
-static int finalize_released(struct run *u, const struct handle *h)
-{
-    struct meta_inode i;
-    int r = read_inode(u, h->by_inode.key, &i);
-    if (r < 0 || u->dry || !i.writeback_due_ns || put_reserve(u, 1, PUT_INODE_BYTES) < 0)
-        return r == -CV_NOT_PREPARED ? r : 0;
-    if (writeback_finalize(u, &i, FINALIZER_RELEASE, h->by_id.key))
-        put_finalized(u, &i);
-    return 0;
-}
-
 /* Closing an unknown handle is no error, since the response to the first close may have been lost. */
 int op_close(struct run *u)
 {
@@ -284,9 +272,7 @@ int op_close(struct run *u)
     struct handle *h = handle_find(&u->m->sessions, msg->handle);
     if (!h || h->session->link.key != u->q->caller.session || h->by_inode.key != msg->inode)
         return 0;
-    int r = release_finalizes(u, h) ? finalize_released(u, h) : 0;
-    if (r == 0)
-        r = writeback_rewrite_settle(u, h);
+    const int r = writeback_rewrite_settle(u, h);
     if (r < 0 || u->dry)
         return r;
     writeback_rewrite_note_close(u, h);
@@ -381,8 +367,6 @@ int op_reassert(struct run *u)
         if ((r = buf_append(results, code, sizeof(code))) < 0)
             return r;
     }
-    if (msg->handles.count && !u->dry) /* update the flag, since the next daemon of a mount may be of another version */
-        session_find(&u->m->sessions, u->q->caller.session)->finalizes = msg->head.flags & OP_FINALIZES;
     if (msg->done && !missing && !u->dry) {
         struct session *s = session_find(&u->m->sessions, u->q->caller.session);
         close_unclaimed(u, s);

@@ -435,16 +435,6 @@ void close_handle(struct run *u, struct handle *h)
         purge_wanted(u->m, inode);
 }
 
-bool release_finalizes(const struct run *u, const struct handle *h)
-{
-    if (h->session->finalizes || !handle_writes(h) || !u->m->counter_rows.count)
-        return false;
-    handle_for_each (other, &u->m->sessions, h->by_inode.key)
-        if (other != h && handle_writes(other))
-            return false;
-    return true;
-}
-
 void put_finalized(struct run *u, struct meta_inode *i)
 {
     put_inode_without_notice(u, i);

@@ -41,8 +41,6 @@ void content_changed(struct run *u, struct meta_inode *i);
 /* The caller's handle on the inode that may write, or NULL. */
 struct handle *write_handle(const struct run *u, uint64_t handle, uint64_t inode);
 void close_handle(struct run *u, struct handle *h);
-/* Does closing h finalize the file? It does for the last write handle, if its client does not finalize by itself. */
-bool release_finalizes(const struct run *u, const struct handle *h);
 void put_finalized(struct run *u, struct meta_inode *i); /* Puts an inode whose only change is its finalization. */
 /* Describe the owner of h for a message. h NULL: a handle that this leader does not know yet. Errors: -ENOMEM. */
 int writer_describe(const struct meta *m, const struct handle *h, const struct meta_extent *row, struct buf *out);

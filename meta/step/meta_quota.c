@@ -6,8 +6,8 @@
 #include "meta/step/meta_content.h"
 #include "meta/step/meta_eviction.h"
 
-/* The grants of a client with GRANT_QUOTAS are refused only this far beyond twice the limit. Such a client checks the
- * quota itself before it acknowledges writes. */
+/* Grants are refused only this far beyond twice the limit. The client checks the quota itself before it acknowledges
+ * writes. */
 #define GRANT_SLACK_BYTES (1ull << 30)
 
 /* --- headroom --- */
@@ -53,8 +53,6 @@ int quota_check_size(struct run *u, const struct meta_inode *i, uint64_t size)
 int quota_check_grant(struct run *u, const struct meta_inode *i, const struct msg_write_grant *msg)
 {
     const uint64_t first_byte = (uint64_t)msg->first_block << block_shift_of(i);
-    if (!(msg->flags & GRANT_QUOTAS))
-        return quota_check_size(u, i, first_byte + 1);
     quota_for_each_up (q, u->m, first_byte < usage_bytes(i) ? 0 : i->quota)
         if (q->now.bytes_limit &&
             q->now.bytes + first_byte - usage_bytes(i) > 2 * q->now.bytes_limit + GRANT_SLACK_BYTES)

@@ -35,7 +35,6 @@ struct session {
     bool takes_leases; /* the client is a mount, or has a name cache */
     bool replays;      /* the session may have provisional changes that were undone, and has not resent them yet */
     bool reported;     /* this leader knows all handles of the session */
-    bool finalizes;    /* the client sent OP_FINALIZES with its last open or reassert */
     /* The session's handles came from an earlier master process of this term. Until it has reported, its opens replace
      * those handles. */
     bool opens_again;

@@ -103,7 +103,6 @@ void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emp
  * after writeback_written(). */
 enum finalizer {
     FINALIZER_HANDLE,  /* a commit with COMMIT_FINALIZES */
-    FINALIZER_RELEASE, /* the last close of a client that does not finalize */
     FINALIZER_PATH,    /* a change without a handle */
     FINALIZER_PUBLISH, /* an unpublished file gets its name */
     FINALIZER_HURRY,   /* a close or fsync waits for the store */

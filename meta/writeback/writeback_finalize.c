@@ -76,12 +76,9 @@ void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, 
     /* Mark all the client's writing handles, since it may commit through any of them. */
     handle_for_each (h, &u->m->sessions, i->id)
         h->wrote |= handle_writes(h) && h->session->link.key == u->q->caller.session;
-    const bool finalizes = u->q->message.head.flags & OP_FINALIZES;
     if (i->ledger_flags)
         i->ledger_flags = (i->ledger_flags & ~(uint32_t)LEDGER_OLD_WRITER) | LEDGER_UNFINALIZED |
-                          (replaces ? LEDGER_REPLACED : 0) | (finalizes ? 0 : LEDGER_OLD_WRITER);
-    else if (!finalizes)
-        i->writeback_flags &= ~(uint32_t)MARK_UNFINALIZED;
+                          (replaces ? LEDGER_REPLACED : 0);
     else if (replaces || !has_append_flag(u, handle))
         i->writeback_flags |= MARK_UNFINALIZED;
 }
@@ -119,8 +116,7 @@ static bool failure_holds_back(const struct run *u, const struct meta_inode *i, 
  */
 static bool finalize_in_ledger(struct run *u, struct meta_inode *i, enum finalizer by, uint64_t handle)
 {
-    const bool release_finalizes = i->ledger_flags & LEDGER_OLD_WRITER;
-    if (by == FINALIZER_HURRY || (by == FINALIZER_RELEASE && !release_finalizes))
+    if (by == FINALIZER_HURRY)
         return false;
     if (!(i->writeback_flags & MARK_FAILED))
         writeback_finalize_now(u, i);
@@ -139,8 +135,7 @@ bool writeback_finalize(struct run *u, struct meta_inode *i, enum finalizer by, 
         h->rewrites = false;
     if (by == FINALIZER_USER)
         i->writeback_flags &= ~(uint32_t)MARK_FAILED;
-    if (!is_unfinalized(u, i) ||
-        (by == FINALIZER_RELEASE && !i->ledger_flags)) /* an older client's writes cleared the unfinalized flag */
+    if (!is_unfinalized(u, i))
         return by == FINALIZER_USER;
     if ((by == FINALIZER_HANDLE || by == FINALIZER_PATH) && !writeback_may_finalize(u, i, handle))
         return false;

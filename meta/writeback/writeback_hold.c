@@ -81,7 +81,7 @@ static bool may_wait(const struct run *u, const struct meta_inode *i)
 void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emptier)
 {
     handle_for_each (h, &u->m->sessions, i->id)
-        h->rewrites = h == emptier && h->session->finalizes;
+        h->rewrites = h == emptier;
     if (!emptier || !i->writeback_due_ns)
         return;
     handle_for_each (h, &u->m->sessions, i->id)

@@ -123,9 +123,7 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name)
     if (!S_ISREG(i->mode))
         writeback_notify_ledger(u, i, true);
     else if (i->ledger_flags)
-        i->ledger_flags |=
-            LEDGER_UNFINALIZED | LEDGER_NEW |
-            (u->q->type == MSG_create && !(u->q->message.head.flags & OP_FINALIZES) ? LEDGER_OLD_WRITER : 0);
+        i->ledger_flags |= LEDGER_UNFINALIZED | LEDGER_NEW;
 }
 
 void writeback_written(struct run *u, struct meta_inode *i)

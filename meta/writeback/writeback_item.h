@@ -124,7 +124,7 @@ enum ledger_flag {
     LEDGER_NEW = 4,                  /* the file was never finalized */
     LEDGER_REPLACED = 8,             /* the file no longer begins with the bytes of its object */
     LEDGER_AWAITS_FINALIZATION = 16, /* other entries must wait for the file, although it has no version to send */
-    LEDGER_OLD_WRITER = 32,          /* the file's last writer is a client that does not finalize */
+    LEDGER_OLD_WRITER = 32,          /* stored by 0.7 and earlier: the file is finished once it has no writer */
     LEDGER_HAS_ENTRY = 64,           /* the ledger has a write for the inode */
     LEDGER_MOVED = 128,              /* the inode's path has changed since the ledger last recorded it */
     LEDGER_CLAIMS = 256,       /* the inode reserves its object's key (KEYSPACE_CLAIM) until the ledger records it */

@@ -13,7 +13,7 @@ enum op_flag {
     OP_KNOWN = 4,    /* use the known names, however old, without a request to the store */
     OP_PATIENT = 64, /* the client retries after CV_STORE_FIRST and CV_STORE_WORKS; other clients get CV_BUSY instead */
     OP_NO_TRASH = 1024,       /* removed or replaced files do not go to the trash */
-    OP_FINALIZES = 4096,      /* the client says when a file is finished: enum commit_finalization */
+    OP_FINALIZES = 4096,      /* every client sets it: without it, a master of 0.7 finalizes at the last close */
     OP_KEEPS = 1 << 20,       /* the client keeps provisional changes, and replays them after CV_REPLAY_FIRST */
     OP_PROVISIONAL = 1 << 21, /* with OP_KEEPS: the client has space to keep this change */
 };

@@ -12,15 +12,13 @@
 
 /* The bits of write_grant.flags. */
 enum grant_flag {
-    GRANT_MARKS = 1,     /* every writer sets it: without it, a master of 0.7 gives a new block only one replica */
     GRANT_OVERWRITE = 2, /* the writer will overwrite bytes of first_block that it or others wrote before */
     GRANT_RENEW = 4, /* first_block gets a new epoch, so that workers refuse an earlier write that is still in flight */
-    GRANT_ANNOUNCES = 8, /* the writer changes no byte below the size without GRANT_IN_PLACE */
     /* The writer will change bytes below the file's size, in any block that it was granted, until it gives up its write
      * lease. */
     GRANT_IN_PLACE = 16,
-    GRANT_QUOTAS = 64, /* the writer obeys layout.size_limit. Others get no block that begins beyond a quota */
-    GRANT_WAITS = 128, /* the writer restarts the deadline of a write at each CV_STORE_WORKS */
+    /* Without these bits, a master of 0.7 grants one replica, and counts each write as an overwrite. */
+    GRANT_ALWAYS = 1 | 8 | 64 | 128,
 };
 
 /* The bits of replica_stale.flags. */

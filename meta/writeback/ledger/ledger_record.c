@@ -419,11 +419,6 @@ static void add_write(struct ledger *l, struct writeback_item *t, struct scratch
         e->row.flags |= i->writeback_flags & MARK_CARRIED ? ENTRY_CARRIED : ENTRY_RENAMED;
     if (S_ISREG(i->mode))
         record_version(l, i, e, s->content);
-    /*
-     * Delay the marker: its client does not finalize files, so the close of the marker's data may still be on its way.
-     */
-    if (e->row.kind == KIND_MARKER && i->ledger_flags & LEDGER_OLD_WRITER)
-        l->counters.removed_ns = max(l->counters.removed_ns, i->changed_ns + WRITEBACK_DELAY_NS);
     ledger_item_entry(l, t);
     ledger_assert(l, !t->row.second_entry);
     *(t->row.first_entry ? &t->row.second_entry : &t->row.first_entry) = e->id.number;

@@ -278,7 +278,6 @@ static void leader_changes(struct world *w)
     each_of (t, w->names)
         if (t->handle)
             meta_reassert(w->rig.m, w->rig.head.session, t->inode, t->handle, open_flags(t));
-    session_find(&w->rig.m->sessions, w->rig.head.session)->finalizes = true;
     meta_allow_purge(w->rig.m);
 }
 
@@ -416,7 +415,7 @@ static void finishes(struct world *w, const char *key, enum closing how)
     if (how != CRASHES && !t->is_broken)
         note_seal(t);
     if (how != HELD)
-        user_close(w, t);
+        user_releases(w, t);
 }
 
 static void closes(struct world *w, const char *key, enum closing how)
@@ -590,7 +589,6 @@ static void life_begins(struct world *w)
     w->renames = attachment_has_directories(text_of(world_uri));
     w->refuses = store_refuses;
     w->clash = store_objects;
-    w->rig.head.flags |= OP_FINALIZES;
     w->rig.evict_chance = 16;
     DO(w, trash_keep, .attachment = w->attachment, .keep_ms = roll(w, 3) ? 0 : 5000);
 }

@@ -183,12 +183,10 @@ TEST(meta_content_counts_overwrites_and_truncations)
     const struct rec_extent e = granted(f, 0);
     ck_ok(commit(f, &e, 100, 100));
     ck_ok(truncate_to(f, 200));
-    ck_assert_uint_eq(overwrites_after_grant(f, 0, GRANT_ANNOUNCES), 1);
-    ck_assert_uint_eq(overwrites_after_grant(f, 0, GRANT_ANNOUNCES | GRANT_IN_PLACE), 2);
-    ck_assert_uint_eq(overwrites_after_grant(f, 1, 0), 2); /* a client of 0.3 */
-    ck_assert_uint_eq(overwrites_after_grant(f, 0, 0), 3);
+    ck_assert_uint_eq(overwrites_after_grant(f, 0, 0), 1);
+    ck_assert_uint_eq(overwrites_after_grant(f, 0, GRANT_IN_PLACE), 2);
     ck_ok(truncate_to(f, 199));
-    ck_assert_uint_eq(layout(f.inode, 0, 0)->overwrites, 4);
+    ck_assert_uint_eq(layout(f.inode, 0, 0)->overwrites, 3);
     rig_fini(&g);
 }
 

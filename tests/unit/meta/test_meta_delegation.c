@@ -144,7 +144,7 @@ TEST(a_repair_waits_until_the_directory_is_given_back)
     log_change((struct rec_change){1, MSG_mknod, .inode = file},
                &(struct msg_mknod){.head.uid = USER, .parent = own, .name = TEXT("f"), .mode = S_IFREG | 0644});
     log_change((struct rec_change){2, MSG_write_grant, .replicas = key_of(worker, 8)},
-               &(struct msg_write_grant){.head.uid = USER, .inode = file, .count = 1, .flags = GRANT_MARKS});
+               &(struct msg_write_grant){.head.uid = USER, .inode = file, .count = 1});
     meta_on_replicas(g->m, &(struct meta_replicas){.wanted = two_replicas, .spread = spread_further});
     ck_ok(rec_block_id_append(&blocks, &(struct rec_block_id){file, 0}));
     ck_ok(SEND(g, copy_begin, wire_list_of(&blocks, 1)));
@@ -202,7 +202,7 @@ static void log_written(uint64_t own, struct rec_lost_block b)
     log_change((struct rec_change){1, MSG_mknod, .inode = b.inode},
                &(struct msg_mknod){.head.uid = USER, .parent = own, .name = TEXT("f"), .mode = S_IFREG | 0644});
     log_change((struct rec_change){2, MSG_write_grant, .replicas = key_of(workers, sizeof(workers))},
-               &(struct msg_write_grant){.head.uid = USER, .inode = b.inode, .count = 1, .flags = GRANT_MARKS});
+               &(struct msg_write_grant){.head.uid = USER, .inode = b.inode, .count = 1});
     log_change((struct rec_change){3, MSG_write_commit},
                &(struct msg_write_commit){.head.uid = USER,
                                           .inode = b.inode,

@@ -83,17 +83,16 @@ TEST(the_tightest_of_nested_quotas_refuses_and_statfs_shows_it)
     rig_fini(&g);
 }
 
-TEST(a_commit_is_never_refused_and_a_writer_that_does_not_ask_gets_no_block_beyond_the_limit)
+TEST(a_commit_is_never_refused_and_a_writer_gets_no_block_far_beyond_the_limit)
 {
     begin();
     uint64_t dir = limited(META_ROOT, "d", 1000, 0);
     ck_ok(SEND(&g, create, .parent = dir, .name = TEXT("f"), .flags = O_RDWR));
     uint64_t f = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     ck_ok(SEND(&g, write_grant, .inode = f, .handle = handle, .count = 1));
-    ck_assert_int_eq(SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 1, .count = 1), -EDQUOT);
-    ck_ok(SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 1, .count = 1, .flags = GRANT_QUOTAS));
+    ck_ok(SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 1, .count = 1));
     ck_assert_int_eq(
-        SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 17, .count = 1, .flags = GRANT_QUOTAS),
+        SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 17, .count = 1),
         -EDQUOT);
     ck_ok(SEND(&g, write_commit, .inode = f, .handle = handle, .valid = COMMIT_SIZE, .size = 5000));
     ck_assert_uint_eq(g.q.response.write_commit.size_limit, 5001);

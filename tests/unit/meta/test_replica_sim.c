@@ -114,7 +114,7 @@ static bool writer_grant(struct world *w, uint32_t k, bool overwrites)
     if (renews && mutant != renewal_before_commit)
         writer_commit(w);
     if (SEND(&w->rig, write_grant, .inode = w->inode, .handle = w->writer.handle, .first_block = k, .count = 1,
-             .flags = GRANT_MARKS | (overwrites && mutant != overwrite_not_said ? GRANT_OVERWRITE : 0) |
+             .flags = (overwrites && mutant != overwrite_not_said ? GRANT_OVERWRITE : 0) |
                       (renews ? GRANT_RENEW : 0)) < 0)
         return false;
     bool carries = false;
@@ -562,7 +562,7 @@ TEST(a_flag_and_a_mark_wait_for_a_majority_in_every_mode_and_for_who_has_the_fil
             ck_assert(mark(w, 1u << row.replicas[1], named, 0));
         else
             ck_ok(SEND(&w->rig, write_grant, .inode = w->inode, .handle = w->writer.handle, .count = 1,
-                       .flags = GRANT_MARKS | GRANT_OVERWRITE));
+                       .flags = GRANT_OVERWRITE));
         ck_assert_int_eq(master_ack_mode(&w->rig.q, ACK_APPLIED, true), ACK_QUORUM);
         ck_assert(!leases_settled(&w->leases, &w->rig.q.barrier, 1));
         ck_assert_uint_eq(row_of(w, 0).epoch, row.epoch);

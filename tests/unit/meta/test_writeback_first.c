@@ -249,7 +249,7 @@ STORY(what_an_overlay_would_miss_in_the_bucket_is_refused)
     DO(w, setxattr, .inode = inode_at(w, TEXT("a")), .name = TEXT("trusted.overlay.protattr"));
 }
 
-STORY(an_old_client_is_told_to_retry)
+STORY(a_request_that_is_not_patient_is_told_to_retry)
 {
     preload_all(w);
     w->rig.head.flags = 0;

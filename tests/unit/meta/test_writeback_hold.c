@@ -177,7 +177,7 @@ static bool writes(struct world *w, struct client *c, uint32_t block)
         return false;
     if (!c->grants[block].epoch) {
         if (!went(w, AS(w, c, write_grant, .inode = scene.inode, .handle = c->handle, .first_block = block, .count = 1,
-                        .flags = GRANT_MARKS | GRANT_WAITS)))
+                        .flags = scene.disk[block] ? GRANT_IN_PLACE : 0)))
             return false;
         rec_for_each (extent, e, &ANSWER(w, write_grant).layout.extents)
             c->grants[block] = (struct rec_written_length){block, e.version, e.epoch, BLOCK};
@@ -187,9 +187,15 @@ static bool writes(struct world *w, struct client *c, uint32_t block)
     return true;
 }
 
-static void closes(struct world *w, struct client *c)
+static void finalizes(struct world *w, struct client *c)
 {
     commits(w, c);
+    went(w, AS(w, c, write_commit, .inode = scene.inode, .handle = c->handle, .finalize = COMMIT_FINALIZES));
+}
+
+static void closes(struct world *w, struct client *c)
+{
+    finalizes(w, c);
     went(w, AS(w, c, close, .inode = scene.inode, .handle = c->handle));
     c->handle = c->emptied_ns = 0;
 }
@@ -197,7 +203,7 @@ static void closes(struct world *w, struct client *c)
 /* As a close with --rw does, before it gives its handle back. */
 static uint64_t hurries(struct world *w, struct client *c)
 {
-    commits(w, c);
+    finalizes(w, c);
     c->emptied_ns = 0;
     went(w, AS(w, c, writeback_wait, .inode = scene.inode, .flags = WRITEBACK_HURRY, .handle = c->handle));
     return ANSWER(w, writeback_wait).hurried_ns;
@@ -411,6 +417,7 @@ RULE(an_upload_waits_for_a_silent_writer, ATTACHMENT_FS, ignores_silent, MIXES)
 
 RULE(a_writer_that_the_new_leader_did_not_know_ends_the_upload, ATTACHMENT_CACHE, old_grant_passes, MIXES)
 {
+    finalizes(w, one);
     one->silent = true;
     fail_over(w);
     UNTIL(w, uploading(w));

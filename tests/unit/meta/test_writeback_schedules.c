@@ -132,23 +132,6 @@ SCHEDULE(an_open_log_holds_nobody_back_and_a_reopened_file_joins)
     drain(w);
 }
 
-SCHEDULE(a_cut_waits_for_a_close_that_is_on_its_way)
-{
-    preload(w, "old");
-    rm(w, "old");
-    user_mkdir(w, "1/");
-    user_save(w, "1/a", 1);
-    struct thing *shard = user_open(w, "1/b");
-    user_write(w, shard, 0);
-    pass_time(w, 1500);
-    echo(w, "latest", 1);
-    slow = "1/b";
-    tick(w, 1);
-    user_close(w, shard);
-    run_for(w, 4);
-    drain(w);
-}
-
 static int send_log(struct world *w, struct msg_changes m)
 {
     const struct rec_op_head head = w->rig.head;

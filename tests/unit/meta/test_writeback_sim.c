@@ -410,7 +410,7 @@ static void upload_of_unsettled(struct world *w)
 {
     user_save(w, "a", 1);
     repair(w, find(w->names, "a")->inode);
-    user_save(w, "a", 1); /* this writer does not say whether it overwrites */
+    user_save(w, "a", 1); /* this writer never settles the replicas that it overwrites */
     pass_time(w, 1500);
     worker_take(w, 1);
     const struct rec_saved_block saved = finish_upload(w);

@@ -28,7 +28,6 @@ static inline void fail_over(struct world *w)
     each_of (t, w->names)
         if (t->handle)
             meta_reassert(w->rig.m, w->rig.head.session, t->inode, t->handle, open_flags(t));
-    session_find(&w->rig.m->sessions, w->rig.head.session)->finalizes = w->rig.head.flags & OP_FINALIZES;
     meta_allow_purge(w->rig.m);
 }
 

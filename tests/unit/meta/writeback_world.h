@@ -336,8 +336,7 @@ static struct thing *user_open(struct world *w, const char *key)
 /* Tasks here have their content from the start, so their worker lets any block go. In test_writeback_hold.c they read it. */
 static int user_gets_grant(struct world *w, const struct thing *t, uint32_t block)
 {
-    const uint32_t flags =
-        w->rig.head.flags & OP_FINALIZES ? GRANT_ANNOUNCES | (t->blocks[block] ? GRANT_IN_PLACE : 0) : 0;
+    const uint32_t flags = t->blocks[block] ? GRANT_IN_PLACE | GRANT_OVERWRITE : 0;
     int r;
     while ((r = ASK(w, write_grant, .inode = t->inode, .handle = t->handle, .first_block = block, .count = 1,
                     .flags = flags)) == -CV_STORE_WORKS)
@@ -373,12 +372,20 @@ static inline uint32_t open_flags(const struct thing *t)
     return t->only_reads ? O_RDONLY : O_RDWR | (t->is_draft ? OPEN_UNNAMED : 0);
 }
 
-static void user_close(struct world *w, struct thing *t)
+/* Closes the handle without finalizing the file, as after a crash. */
+static void user_releases(struct world *w, struct thing *t)
 {
     DO(w, close, .inode = t->inode, .handle = t->handle);
     t->handle = 0;
     t->only_reads = false;
     TRACE("close %" PRIu64, t->inode);
+}
+
+static void user_close(struct world *w, struct thing *t)
+{
+    if (!t->only_reads)
+        DO(w, write_commit, .inode = t->inode, .handle = t->handle, .finalize = COMMIT_FINALIZES);
+    user_releases(w, t);
 }
 
 static inline void close_all(struct world *w)
