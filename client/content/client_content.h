@@ -3,7 +3,9 @@
  * Declares the layer of open files, which creates them and dispatches their operations to the read path and the write
  * path.
  *
- *      client_content.c   dispatch, the tick
+ *      client_content.c   the life of this layer
+ *      client_upkeep.c    notices, the tick
+ *      client_dispatch.c  where each operation goes
  *      client_light_io.c  what light files do without the control loop
  *      client_light.c     the table of light files; making them ordinary
  *      client_file.c      open files
@@ -13,6 +15,20 @@
 #include "client/write/client_write.h"
 
 /* ---- client_content.c ---- */
+
+/* Closes the local workers' descriptors and shared memory, which they may reuse once the session has ended. */
+void client_workers_let_go(struct curvine *cv);
+int client_content_init(struct curvine *cv);
+void client_content_fini(struct curvine *cv);
+/* Tells the workers of this host which of their files we have closed, without waiting for their responses. */
+void client_content_report_closed(struct curvine *cv);
+
+/* ---- client_upkeep.c ---- */
+
+void client_content_notice(struct curvine *cv, const struct rec_notice *n);
+void client_content_tick(struct loop_timer *timer);
+
+/* ---- client_dispatch.c ---- */
 
 /* Starts a READ or WRITE for a thread that waits for it, and so can make the large copies itself. That thread calls
  * client_io_collect() when the request has ended. */
@@ -29,13 +45,6 @@ enum client_light_way {
 /* Starts a request on q->file without the control loop, if that file is light. Any thread. */
 enum client_light_way client_io_start_light(struct curvine *cv, struct curvine_request *q);
 void client_io_cancel(struct client_io *io);
-/* Closes the local workers' descriptors and shared memory, which they may reuse once the session has ended. */
-void client_workers_let_go(struct curvine *cv);
-void client_content_notice(struct curvine *cv, const struct rec_notice *n);
-int client_content_init(struct curvine *cv);
-void client_content_fini(struct curvine *cv);
-/* Tells the workers of this host which of their files we have closed, without waiting for their responses. */
-void client_content_report_closed(struct curvine *cv);
 
 /* ---- client_light_io.c: any thread. Call these for an io that has not begun, on a file just seen to be light ---- */
 
