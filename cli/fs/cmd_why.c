@@ -25,6 +25,7 @@
 #include "cli/rpc/lost.h"
 #include "cli/rpc/records.h"
 #include "cli/rpc/repair.h"
+#include "client/client_open_file.h"
 #include "client/rpc/client_query.h"
 #include "client/tree/tree_walk.h"
 #include "wire/catalog.h"

@@ -16,7 +16,7 @@
 #include "base/random.h"
 #include "base/thread_pool.h"
 #include "cli/progress/interrupt.h"
-#include "client/rpc/client_query.h"
+#include "client/client_open_file.h"
 #include "client/tree/replacement.h"
 
 #define HOLE 4096 /* an aligned range of this many zeros becomes a hole in a local file */

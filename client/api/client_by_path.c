@@ -12,8 +12,8 @@
 #include "client/api/client_steps.h"
 #include "client/api/client_ticket.h"
 #include "client/api/client_ticket_fill.h"
+#include "client/client_open_file.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"
 

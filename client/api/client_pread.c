@@ -11,8 +11,8 @@
 #include "base/hole.h"
 #include "client/api/client_api.h"
 #include "client/cache/client_stamp.h"
+#include "client/client_open_file.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_query.h"
 
 #define COPY_MAX (64u << 20) /* bytes that one curvine_read_pieces() copies */
 

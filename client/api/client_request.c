@@ -5,8 +5,8 @@
 
 #include "base/error.h"
 #include "client/api/client_steps.h"
+#include "client/client_open_file.h"
 #include "client/lock/client_locks.h"
-#include "client/rpc/client_query.h"
 
 static bool is_by_path(const struct curvine_request *q)
 {

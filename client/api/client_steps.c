@@ -14,6 +14,7 @@
 #include "base/error.h"
 #include "base/namespace_path.h"
 #include "client/api/client_local_open.h"
+#include "client/client_open_file.h"
 #include "wire/freeze.h"
 #include "wire/objects.h"
 
@@ -252,7 +253,7 @@ static bool is_cached(struct path_call *p, struct curvine_request *q)
     if (!client_view_of(p->cv))
         return false;
     bool of_name = q->op == CURVINE_LOOKUP;
-    q->flags = of_name && wants_file(p, q) ? CATALOG_LOOKUP_FOR_OPEN : 0;
+    q->flags = of_name && wants_file(p, q) ? CLIENT_LOOKUP_FOR_OPEN : 0;
     bool hit = !p->bypasses_cache && (!of_name || client_may_search(p->cv, &p->caller, &p->attr)) &&
                client_cached_lookup(p->cv, q, clock_ns());
     if (hit && q->result == 0 && q->attr.flags & ATTR_UNCHECKED)

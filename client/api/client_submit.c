@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "client/api/client_api.h"
 #include "client/api/client_local_open.h"
+#include "client/client_open_file.h"
 #include "client/content/client_content.h"
 #include "client/core/client_open_cache.h"
 #include "client/lock/client_locks.h"

@@ -7,6 +7,7 @@
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "client/api/client_api.h"
+#include "client/client_open_file.h"
 #include "client/content/client_content.h"
 #include "client/rpc/client_query.h"
 

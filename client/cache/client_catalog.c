@@ -20,6 +20,7 @@
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/cleanup.h"
+#include "client/client_open_file.h"
 
 #define HURRIES_NS    (60 * NS_PER_S) /* after this long, a useful page may be fetched early again */
 #define RENEWAL_SLOTS 8u              /* the number of time slots for renewals within a directory's renew_ms */
@@ -181,7 +182,7 @@ static bool serve(struct client_catalog *c, struct curvine_request *q, uint64_t 
     const struct entry *e = entry_in(p, inode);
     if (!e || e->outdated)
         return false;
-    if (by_name && e->unchecked && q->flags != CATALOG_LOOKUP_FOR_OPEN)
+    if (by_name && e->unchecked && q->flags != CLIENT_LOOKUP_FOR_OPEN)
         return false;
     const uint64_t fresh_until_ns = by_name || e->is_directory ? use_name(c, e, inode, now_ns) : UINT64_MAX;
     until_ns = min(until_ns, fresh_until_ns);

@@ -32,9 +32,6 @@ struct catalog_file {
     char inline_data[INLINE_MAX]; /* the file's inline content, to which the layout points */
 };
 
-/* Flags of a LOOKUP whose caller only wants to open a file (OP_WANTS_FILE). */
-#define CATALOG_LOOKUP_FOR_OPEN 0x1306f11eu
-
 /* Serves a LOOKUP or a GETATTR: result, attr and lease_ms. The caller has checked permissions. until_ns: the end of the
  * session's lease. *ret_renew is set once when it is time for client_catalog_begin_renewal(). */
 bool client_catalog_serve(struct client_catalog *c, struct curvine_request *q, uint64_t now_ns, uint64_t until_ns,

@@ -9,8 +9,7 @@
 
 #define DEFAULT_MEMORY (128ull << 20)
 /* Once workers have fetched this much for us, the next close of a file is reported to them at once. */
-#define REPORT_BYTES    (1u << 20)
-
+#define REPORT_BYTES (1u << 20)
 
 /* Tells the workers at once which of their files we have closed, if they have fetched much for us. A worker cannot free
  * a file's space before that report. If a fast reader left it to the periodic tick, its fetches would displace

@@ -8,8 +8,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/cache/client_stamp.h"
+#include "client/client_open_file.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_query.h"
 
 /* Fails the operation. Its calls in flight are cancelled, and it ends when the last of them has. */
 static void io_give_up(struct client_io *io, int error)

@@ -2,7 +2,6 @@
 /* Creates open files: from the responses to OPEN and CREATE, from cached objects, and from the records of a previous
  * daemon. RELEASE frees them. */
 #include "client/content/client_content.h"
-#include "client/rpc/client_query.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -12,6 +11,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "client/client_open_file.h"
 #include "wire/catalog.h"
 
 /* ---- files ---------------------------------------------------------------------------------------------------------- */

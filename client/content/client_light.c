@@ -19,8 +19,8 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
+#include "client/client_open_file.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_query.h"
 #include "wire/catalog.h"
 
 #define SHARDS 32u

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "client/client_open_file.h"
 #include "client/content/client_content.h"
-#include "client/rpc/client_query.h"
 
 struct light_read {
     struct client_light_fetch fetch;

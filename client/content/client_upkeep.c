@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "client/content/client_content.h"
 
-#define TICK_INODES    10000u /* every this many open inodes lengthen the pause between ticks by CLIENT_TICK_MS */
+#define TICK_INODES     10000u      /* every this many open inodes lengthen the pause between ticks by CLIENT_TICK_MS */
 #define TICK_PAUSES_MAX UINT64_C(6) /* the longest pause, in units of CLIENT_TICK_MS; leases must be renewed in time */
 
 static void missed_notices(struct curvine *cv)

@@ -3,8 +3,8 @@
  * client_finalize.h has the rules. */
 #include "client/core/client_finalize.h"
 
+#include "client/client_open_file.h"
 #include "client/core/client_files.h"
-#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
 /* How long a change waits at most for the finalization of a file that was closed before it. The wait must end: the

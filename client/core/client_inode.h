@@ -11,6 +11,7 @@
 #include "base/coverage.h"
 #include "base/link_table.h"
 #include "base/strides.h"
+#include "client/client_open_file.h"
 #include "client/core/client_cancel.h"
 #include "client/core/client_holds.h"
 #include "client/core/client_save.h"

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "client/client_open_file.h"
 #include "client/core/client_inode.h"
 #include "wire/meta_flags.h"
 #include "wire/writeback_flags.h"

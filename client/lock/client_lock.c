@@ -19,8 +19,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
+#include "client/client_open_file.h"
 #include "client/lock/client_locks.h"
-#include "client/rpc/client_query.h"
 #include "lock/lock_sqlite.h"
 
 /* A waiting request retries after this time even without a wake-up, since the waiter before it may have died. */

@@ -28,8 +28,8 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/search.h"
+#include "client/client_open_file.h"
 #include "client/read/client_read.h"
-#include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"
 
 #define REMOTE_MS   1000

@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "base/hole.h"
 #include "client/cache/client_stamp.h"
+#include "client/client_open_file.h"
 #include "client/read/client_read.h"
 #include "client/rpc/client_read_response.h"
 

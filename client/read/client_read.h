@@ -262,9 +262,6 @@ struct client_direct {
     struct curvine_extent extents[];
 };
 
-/* An internal flag of CURVINE_ADVISE: get the descriptor for the block whose index is in `offset`, and store it as an
- * extent in inode->direct. */
-#define CLIENT_ADVISE_DIRECT 0x1304u
 void client_direct(struct client_io *io);
 void client_direct_free(struct client_direct *d); /* NULL is fine */
 

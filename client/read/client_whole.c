@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "client/client_open_file.h"
 #include "client/read/client_read.h"
-#include "client/rpc/client_query.h"
 #include "wire/data_flags.h"
 
 struct whole_call {

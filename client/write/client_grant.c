@@ -121,8 +121,7 @@ void client_grant_want(struct client_inode *in, uint32_t block, bool overwrites,
         .count = in->pending.grant_count,
         .near = client_near_worker(in->cv),
         .avoid = e ? avoid : suspect_worker(in),
-        .flags = GRANT_ALWAYS |
-                 (overwrites || (e && e->overwrites) ? GRANT_OVERWRITE : 0) |
+        .flags = GRANT_ALWAYS | (overwrites || (e && e->overwrites) ? GRANT_OVERWRITE : 0) |
                  (in->writer->grant_renews ? GRANT_RENEW : 0),
     };
     if (in->overwrites.ours == OVERWRITE_WANTED) {

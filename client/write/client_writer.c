@@ -10,7 +10,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/rpc/client_query.h"
+#include "client/client_open_file.h"
 #include "client/write/client_writer.h"
 
 void client_dirty(struct client_inode *in)

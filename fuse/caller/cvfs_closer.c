@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Classifies each FLUSH and FSYNC by the process that sends it: see cvfs_closer.h. */
 #include "fuse/caller/cvfs_closer.h"
+#include "client/client_open_file.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -11,8 +12,6 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
-
-#include "client/rpc/client_query.h"
 
 /* Returns whether two threads belong to different processes. False if that is unknown: a thread is outside our pid
  * namespace, or the earlier one has ended. */

@@ -10,7 +10,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"
-#include "client/rpc/client_query.h"
+#include "client/client_open_file.h"
 #include "client/session/client_resume.h"
 #include "fuse/daemon/cvfs_daemon.h"
 #include "fuse/directory/cvfs_dir.h"

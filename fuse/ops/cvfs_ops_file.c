@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/io_order.h"
 #include "base/log.h"
-#include "client/rpc/client_query.h"
+#include "client/client_open_file.h"
 #include "client/session/client_report.h"
 #include "fuse/ops/cvfs_ops.h"
 #include "wire/meta_flags.h"

@@ -16,7 +16,7 @@
 #include "base/error.h"
 #include "base/io_order.h"
 #include "client/cache/client_stamp.h"
-#include "client/rpc/client_query.h"
+#include "client/client_open_file.h"
 #include "fuse/ops/cvfs_copy.h"
 #include "fuse/ops/cvfs_ops.h"
 #include "fuse/ops/cvfs_splice.h"

@@ -17,7 +17,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "client/cache/client_stamp.h"
-#include "client/rpc/client_query.h"
+#include "client/client_open_file.h"
 #include "fuse/cvfs_internal.h"
 #include "wire/meta_flags.h"
 

@@ -20,6 +20,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
+#include "client/client_open_file.h"
 #include "client/rpc/client_query.h"
 #include "client/session/client_resume.h"
 #include "fuse/cvfs_internal.h"

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
-#include "client/rpc/client_query.h"
+#include "client/client_open_file.h"
 #include "fuse/cvfs_internal.h"
 
 /* How long a thread counts as retrying. A retry may wait for the locks of several changes, and each of those for an

@@ -133,8 +133,8 @@ static bool may_claim(const struct changes_run *t, const struct meta_inode *d)
     return !m->full && !u->q->rights.squash /* a mount does not squash ids */ && u->now_ns >= m->no_claims_until_ns &&
            t->log.ids_to && is_plain_and_empty(d) && attachment_allows_early(u, d->attachment) &&
            !writeback_is_at_cutoff(u, d->attachment) && !eviction_limit(m, d->attachment) &&
-           (!u->q->one_user || d->uid == t->msg.head.uid) &&
-           !handle_any(&m->sessions, d->id) && !notice_others_know(u, d->id) && !catalog_has(u, d);
+           (!u->q->one_user || d->uid == t->msg.head.uid) && !handle_any(&m->sessions, d->id) &&
+           !notice_others_know(u, d->id) && !catalog_has(u, d);
 }
 
 /* Grants the requested delegation, if possible. A retry gets the same response, unless the delegation was returned. */

@@ -77,8 +77,8 @@ void writeback_unfinalize(struct run *u, struct meta_inode *i, uint64_t handle, 
     handle_for_each (h, &u->m->sessions, i->id)
         h->wrote |= handle_writes(h) && h->session->link.key == u->q->caller.session;
     if (i->ledger_flags)
-        i->ledger_flags = (i->ledger_flags & ~(uint32_t)LEDGER_OLD_WRITER) | LEDGER_UNFINALIZED |
-                          (replaces ? LEDGER_REPLACED : 0);
+        i->ledger_flags =
+            (i->ledger_flags & ~(uint32_t)LEDGER_OLD_WRITER) | LEDGER_UNFINALIZED | (replaces ? LEDGER_REPLACED : 0);
     else if (replaces || !has_append_flag(u, handle))
         i->writeback_flags |= MARK_UNFINALIZED;
 }

@@ -8,6 +8,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "client/cache/client_catalog.h"
+#include "client/client_open_file.h"
 #include "tests/unit/unit.h"
 #include "wire/objects.h"
 
@@ -252,7 +253,7 @@ TEST(a_name_that_a_head_has_found_serves_only_those_who_open_it)
     const struct text name = name_of(PAGE);
     struct curvine_request q = {.op = CURVINE_LOOKUP, .inode = DIRECTORY, .name = {name.p, name.n}};
     ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
-    q.flags = CATALOG_LOOKUP_FOR_OPEN;
+    q.flags = CLIENT_LOOKUP_FOR_OPEN;
     ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
     q.flags = 0;
     client_catalog_learn(c, PAGE, ATTR_UNCHECKED, true);

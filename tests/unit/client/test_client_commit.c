@@ -3,6 +3,7 @@
 #include "tests/unit/client/client_data.h"
 
 #include "base/bound.h"
+#include "client/client_open_file.h"
 #include "client/core/client_inode.h"
 #include "client/write/client_write.h"
 #include "tests/unit/client/client_tick.h"

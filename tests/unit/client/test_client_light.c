@@ -2,6 +2,7 @@
 /* Light files, which the tests open as the catalog would. tests/system/mount/samples.bats has them in a cluster. */
 #include "base/thread.h"
 #include "client/api/client_api.h"
+#include "client/client_open_file.h"
 #include "tests/unit/client/client_data.h"
 #include "wire/catalog.h"
 

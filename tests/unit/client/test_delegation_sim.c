@@ -287,8 +287,7 @@ static void move_request(struct sim *s, struct mount *m, struct user *u)
     while (!u->type || !is_usable(s, u, u->a) || !is_usable(s, u, u->b))
         choose(s, u);
     union meta_message messages[SIDES] = {message_of(u, REAL, &real), message_of(u, WITNESS, &witness)};
-    messages[REAL].head = messages[WITNESS].head =
-        (struct rec_op_head){.uid = u->uid, .gid = u->uid};
+    messages[REAL].head = messages[WITNESS].head = (struct rec_op_head){.uid = u->uid, .gid = u->uid};
     struct delegation_request q = {.type = u->type, .response = &body, .after = u->after};
     union meta_response early = {0};
     if (!u->passed)

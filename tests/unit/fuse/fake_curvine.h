@@ -14,6 +14,7 @@
 #include "client/api/client_delegation.h"
 #include "client/cache/client_listen.h"
 #include "client/cache/client_stamp.h"
+#include "client/client_open_file.h"
 #include "client/curvine.h"
 #include "client/rpc/client_query.h"
 #include "client/session/client_closes.h"

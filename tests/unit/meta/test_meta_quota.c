@@ -91,9 +91,7 @@ TEST(a_commit_is_never_refused_and_a_writer_gets_no_block_far_beyond_the_limit)
     uint64_t f = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     ck_ok(SEND(&g, write_grant, .inode = f, .handle = handle, .count = 1));
     ck_ok(SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 1, .count = 1));
-    ck_assert_int_eq(
-        SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 17, .count = 1),
-        -EDQUOT);
+    ck_assert_int_eq(SEND(&g, write_grant, .inode = f, .handle = handle, .first_block = 17, .count = 1), -EDQUOT);
     ck_ok(SEND(&g, write_commit, .inode = f, .handle = handle, .valid = COMMIT_SIZE, .size = 5000));
     ck_assert_uint_eq(g.q.response.write_commit.size_limit, 5001);
     assert_used(dir, 5000, 1);

@@ -114,8 +114,8 @@ static bool writer_grant(struct world *w, uint32_t k, bool overwrites)
     if (renews && mutant != renewal_before_commit)
         writer_commit(w);
     if (SEND(&w->rig, write_grant, .inode = w->inode, .handle = w->writer.handle, .first_block = k, .count = 1,
-             .flags = (overwrites && mutant != overwrite_not_said ? GRANT_OVERWRITE : 0) |
-                      (renews ? GRANT_RENEW : 0)) < 0)
+             .flags = (overwrites && mutant != overwrite_not_said ? GRANT_OVERWRITE : 0) | (renews ? GRANT_RENEW : 0)) <
+        0)
         return false;
     bool carries = false;
     rec_for_each (extent, e, &w->rig.q.response.write_grant.layout.extents)
