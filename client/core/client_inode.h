@@ -224,7 +224,7 @@ struct client_inode {
     unsigned refs; /* one for each open file, operation, piece and call in flight */
     /* The worker's file with the whole content, held while the inode is open: client_whole.c. */
     struct client_backing *whole;
-    struct client_direct *direct; /* the files for curvine_extents(), held while the inode is open: client_direct.c */
+    struct client_direct *direct; /* the files for curvine_extents(), held while the inode is open: client_whole.c */
     struct list open_files;
     pthread_rwlock_t lock; /* guards what readers on other threads use: see the head of this file */
 

@@ -4,10 +4,10 @@
  * or by message. Each file calls only those below it.
  *
  *      client_light_fetch.c  a read of a light file            client_routes.c    the links for such reads
- *      client_read.c      READ                                 client_whole.c     a file for the kernel's passthrough
+ *      client_read.c      READ                                 client_whole.c     descriptors of the worker's files
  *      client_ahead.c     read-ahead                           client_delivery.c  from chunks to the reader
  *      client_plan.c      where the next bytes are             client_copy.c      does this host keep a copy?
- *      client_fetch.c     blocks of other hosts                client_direct.c    descriptors for O_DIRECT readers
+ *      client_fetch.c     blocks of other hosts
  *      client_block.c     blocks of this host, by descriptor
  *      client_trust.c     are their bytes still verified?      client_pages.c     their pages in this process
  */
@@ -248,13 +248,6 @@ void client_trust_take(struct client_block *b, const struct client_worker *w,
 /* ---- client_whole.c ---- */
 
 void client_whole(struct client_io *io);
-bool client_never_changes(const struct client_inode *in);
-/* Handles the response of block_open_whole, and gives the worker's file in *ret, with a reference. Errors: -ENODATA
- * that file lacks some of the requested content. */
-int client_whole_on_response(struct client_worker *w, struct client_opening *o, int result, const struct rpc_frame *f,
-                             struct client_backing **ret);
-
-/* ---- client_direct.c ---- */
 
 struct client_direct {
     uint32_t count;
