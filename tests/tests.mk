@@ -396,4 +396,4 @@ $(O)/lint/%.tidy: $(O)/obj/%.o .clang-tidy
 	$(Q)tests/lint/tidy $(<:.o=.d) $*.c $(filter-out -MMD -MP,$(flags)) -Werror $(all_cflags) && touch $@
 
 format: ## format all sources with clang-format
-	clang-format -i $(format_files)
+	$(Q)clang-format -i $(format_files)
