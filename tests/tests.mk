@@ -379,7 +379,7 @@ lint-scripts:
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/support/run-bats tests/lint/check-assertions tests/lint/check-versions \
 	    tests/support/affected tests/support/mutants/mutate tests/lint/check-text tests/lint/check-flags tests/lint/check-words packaging/site/gather tests/s3/*.py tests/s3/fault-proxy tests/s3/mock-s3 \
 	    tests/bench/runner $(filter tests/bench/%,$(call scripts,python3)) \
-	    tests/lint/check-links tests/lint/check-commands tests/external/gateway/gateway_client.py tests/external/gateway/cases tests/external/gateway/attached tests/external/gateway/differential tests/external/gateway/other-writer
+	    tests/lint/check-links tests/lint/check-commands tests/lint/check-size tests/external/gateway/gateway_client.py tests/external/gateway/cases tests/external/gateway/attached tests/external/gateway/differential tests/external/gateway/other-writer
 	@MYPYPATH=tests/bench:tests/external/gateway mypy --strict --no-error-summary --cache-dir $(O)/lint/mypy --exclude sampler.py tests/stress/growth tests/stress/thresholds
 	@tests/lint/check-assertions
 

@@ -99,11 +99,13 @@ page.md:8: there is no command cv sync flash
 END
 }
 
-@test "the lint of links names a missing page, a missing heading and a page that is not listed" {
+@test "the lint of links names a missing page, a missing heading, a page that is not listed, and two of one name" {
     mkdir docs
     printf '%s\n' '# All pages' '[fine](#all-pages) [file](none.md) [heading](#none)' >docs/README.md
     gone=$(printf 'docs/%s.md' gone) # the lint reads this file, too
     echo "$gone" >docs/Apart.md
+    mkdir docs/below
+    touch docs/below/README.md
     mkdir packaging
     echo docs/README.md >packaging/files.list
     echo 'say("see left-out.md");' >message.c
@@ -116,6 +118,7 @@ docs/README.md: #none leads nowhere
 docs/Apart.md: there is no $gone
 a message names left-out.md, which packaging/files.list lacks
 docs/README.md does not list docs/Apart.md
+two pages are named README.md, but the packages put all pages into one folder
 END
 }
 
