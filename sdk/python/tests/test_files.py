@@ -191,6 +191,7 @@ def test_a_stream_keeps_its_state_in_another_process(home, cvfs, buffering):
 
 
 def test_attach_without_the_program_cv_says_so(home, tmp_path, monkeypatch):
+    monkeypatch.setattr(curvine._admin, "__file__", str(tmp_path / "_admin.py"))  # the package may have its own
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(FileNotFoundError, match="needs the program cv"):
         curvine.attach(f"file://{tmp_path}", f"{home}/store")

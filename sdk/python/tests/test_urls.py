@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """s3:// through the cache, and from the bucket while the cluster is down."""
+import gc
 import json
 import os
 import pickle
@@ -226,6 +227,7 @@ def test_a_job_that_starts_during_an_outage_reads_the_bucket_only_where_the_mode
     with cluster.stopped("cv-master"):
         assert readable() == ["in", "out"]
     running._curvine.close()
+    gc.collect()  # a free-threaded Python leaves the session to the idle thread that has opened it
     curvine.attach(f"{bucket.url}/out", f"{home}/out", mode="fs", params=bucket.params)
     with cluster.stopped("cv-master"):
         assert readable() == []  # "in" might have been attached anew, too

@@ -13,7 +13,7 @@ from typing import Any, TextIO
 import pytest
 
 import curvine
-from test_unchanged import CATALOG, TABLE, gateway  # noqa: F401
+from test_unchanged import CATALOG, TABLE
 
 ROOT = Path(__file__).resolve().parents[4]
 LIST = 12.5  # GETs, at the prices of S3. A HEAD costs one
