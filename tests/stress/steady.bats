@@ -10,7 +10,7 @@ load ../system/gateway
     cat >small.yaml <<'END'
 journal: {cache_bytes: 64MiB, memtable_bytes: 4MiB}
 master: {memory_bytes: 1MiB, cache_bytes: 8MiB, flush_bytes: 1MiB, trash_ms: 1m}
-worker: {index_cache_bytes: 8MiB}
+worker: {index_cache_bytes: 1MiB}
 END
     CV_TEST_BOUNDS=block_files=128,block_index_memtable_bytes=1048576,block_memory_bytes=2097152,client_catalog_bytes=1048576,history_bytes=262144
     CV_TEST_BOUNDS+=$(printf ',%s=1024' block_curve_chunks worker_{history,holders,origins,fences,routes} \
