@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # cv mount show reads back what was set, and the mistakes of a first cv mount get advice.
-# run-bats: 17 s
+# run-bats: 3 s
 
 load ../lib
 load ../s3
@@ -37,6 +37,6 @@ row() { c mount show "$1" --json | jq -r --arg name "$2" '.[] | select(.name == 
     has "write the endpoint with http://"
     run -2 c mount list
     has "without arguments"
-    run -2 c mount --mode rw s3://data :/rw
-    has " --rw"
+    run -2 c mount --mode write s3://data :/rw "${s3_params[@]}"
+    has "read-only, rw, fs"
 }
