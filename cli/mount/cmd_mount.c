@@ -204,7 +204,7 @@ struct wish {
 
 static int parse_mode(const char *name, struct wish *w)
 {
-    for (uint8_t mode = ATTACHMENT_CACHE; mode <= ATTACHMENT_SCRATCH; mode++) {
+    for (uint8_t mode = ATTACHMENT_CACHE; mode <= (uint8_t)ATTACHMENT_SCRATCH; mode++) {
         const bool is_plain = strcmp(name, attachment_mode_name(mode, 0)) == 0;
         const bool is_rw = !is_plain && strcmp(name, attachment_mode_name(mode, ATTACHMENT_WRITABLE)) == 0;
         if (is_plain && mode == ATTACHMENT_CACHE && w->rw)
