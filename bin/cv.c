@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The main function of cv, the command line tool. */
-#include "base/crash.h"
-#include "base/descriptors.h"
-#include "base/page_cache.h"
+#include "base/os/crash.h"
+#include "base/os/descriptors.h"
+#include "base/disk/page_cache.h"
 #include "bin/sections.h"
 #include "cli/cli.h"
 

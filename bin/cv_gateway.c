@@ -15,11 +15,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/crash.h"
-#include "base/descriptors.h"
+#include "base/os/crash.h"
+#include "base/os/descriptors.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "base/page_cache.h"
+#include "base/disk/page_cache.h"
 #include "bin/healthy.h"
 #include "bin/keys.h"
 #include "bin/sections.h"

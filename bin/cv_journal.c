@@ -13,8 +13,8 @@
  * cv-journal format, join, check, dump, compare, rejoin, force-new-cluster are tools for its directory:
  * journal/tool/journal_tool.h.
  */
-#include "base/crash.h"
-#include "base/descriptors.h"
+#include "base/os/crash.h"
+#include "base/os/descriptors.h"
 #include "base/printable.h"
 #include "bin/healthy.h"
 #include <libgen.h>

@@ -26,10 +26,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/crash.h"
-#include "base/descriptors.h"
+#include "base/os/crash.h"
+#include "base/os/descriptors.h"
 #include "base/error.h"
-#include "base/heap.h"
+#include "base/os/heap.h"
 #include "base/printable.h"
 #include "base/uuid.h"
 #include "bin/healthy.h"

@@ -28,8 +28,8 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/crash.h"
-#include "base/descriptors.h"
+#include "base/os/crash.h"
+#include "base/os/descriptors.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/printable.h"

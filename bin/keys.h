@@ -5,7 +5,7 @@
 #include <grp.h>
 
 #include "auth/auth_ring.h"
-#include "base/crash.h"
+#include "base/os/crash.h"
 #include "base/log.h"
 #include "conf/common_options.h"
 #include "conf/daemon.h"

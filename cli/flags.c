@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "base/setting.h"
+#include "base/syntax/setting.h"
 #include "cli/cli.h"
 #include "conf/nearest.h"
 

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "base/unit.h"
+#include "base/syntax/unit.h"
 
 /* As parse_duration_ms(), but refuses a time without a clear unit. 0 needs none. Errors: -EINVAL. */
 int parse_typed_ms(const char *text, uint64_t *ret_ms);

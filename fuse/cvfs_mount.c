@@ -20,7 +20,7 @@
 
 #include "base/error.h"
 #include "base/log.h"
-#include "base/mount_probe.h"
+#include "base/os/mount_probe.h"
 #include "base/printable.h"
 #include "base/text.h"
 #include "fuse/cvfs_options.h"

@@ -10,7 +10,7 @@
 
 #include "base/cleanup.h"
 #include "base/error.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "conf/config.h"
 
 #define MEMORY_MIN (UINT64_C(32) << 20)

@@ -8,7 +8,7 @@
 #include "auth/auth_rights.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/this_cluster.h"
+#include "base/os/this_cluster.h"
 #include "base/thread.h"
 #include "client/rpc/client_query.h"
 #include "client/rpc/client_key.h"

@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "base/this_cluster.h"
+#include "base/os/this_cluster.h"
 #include "client/rpc/client_query.h"
 
 #define PARAM_BYTES 16u /* counted for each parameter beside its text, because an empty one takes memory too */

@@ -10,8 +10,8 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
-#include "base/host.h"
-#include "base/link_table.h"
+#include "base/os/host.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
 #include "base/log.h"
 #include "client/client_options.h"

@@ -14,11 +14,11 @@
 #include <sys/sendfile.h>
 
 #include "auth/auth_tls.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 #include "base/clock.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "base/error.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "conf/http_certificate.h"
 #include "gateway/exchange.h"

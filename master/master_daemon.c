@@ -8,9 +8,9 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
-#include "base/this_cluster.h"
+#include "base/os/this_cluster.h"
 #include "io/loop.h"
 #include "master/apply/master_applier.h"
 #include "master/attachments/master_attachments.h"
@@ -34,7 +34,7 @@
 #include "master/workers/master_workers.h"
 #include "master/writeback/master_writeback.h"
 #include "wire/replica.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #define MEMORY_BYTES_MAX (32ull << 30) /* the handles of meta_arena.h cannot address more */
 

@@ -456,7 +456,7 @@ struct meta_import_name {
     uint32_t mode, uid, gid; /* permissions and owner; mode 0: 0644, directories 0755, owner of the directory */
     uint64_t size, mtime_ns;
     uint64_t time_ns;       /* the modification time that users see; 0: mtime_ns */
-    struct text xattrs;     /* extended attributes, encoded as in base/xattr_list.h */
+    struct text xattrs;     /* extended attributes, encoded as in base/syntax/xattr_list.h */
     uint32_t storage_class; /* the object's storage class, as numbered by object_class_number() */
 };
 

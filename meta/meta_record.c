@@ -3,7 +3,7 @@
 #include "meta/meta_record.h"
 
 #include "base/array.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "meta/meta_core.h"
 
 #define FIRST_CAPACITY 16u

@@ -11,7 +11,7 @@
 #include "base/cleanup.h"
 #include "base/hash.h"
 #include "base/log.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "meta/format/meta_redo.h"
 
 uint32_t row_hash(enum meta_table table, struct text key)

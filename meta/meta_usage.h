@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
 #include "meta/format/meta_format.h"
 #include "wire/quota.h"

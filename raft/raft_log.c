@@ -16,7 +16,7 @@
 #include <errno.h>
 
 #include "base/array.h"
-#include "base/search.h"
+#include "base/data/search.h"
 
 /* Returns the position of the run of equal terms that contains index, which must be in the log. */
 static uint32_t find_run(const struct raft_log *log, uint64_t index)

@@ -14,9 +14,9 @@
 #include "attachment/attachment_replicas.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
-#include "base/this_cluster.h"
+#include "base/os/this_cluster.h"
 #include "base/random.h"
 #include "io/loop_group.h"
 #include "rpc/rpc_buffer.h"
@@ -37,7 +37,7 @@
 #include "worker/core/worker_history.h"
 #include "worker/core/worker_master.h"
 #include "worker/worker_server.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #define STOP_GRACE_MS 3000
 

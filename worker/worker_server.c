@@ -9,10 +9,10 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "worker/worker_net.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #define LOOPS_MAX 64
 

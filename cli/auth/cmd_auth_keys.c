@@ -10,7 +10,7 @@
 #include "auth/auth_rights.h"
 #include "auth/auth_token.h"
 #include "auth/id_map_text.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"

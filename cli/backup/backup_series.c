@@ -10,7 +10,7 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
-#include "base/search.h"
+#include "base/data/search.h"
 
 #define CLUSTER_END (sizeof("curvine-01234567-") - 1)
 #define TIME_FORMAT "%Y%m%d-%H%M%S"

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/file.h"
-#include "base/this_cluster.h"
+#include "base/os/this_cluster.h"
 #include "base/random.h"
 #include "cli/backup/backup_list.h"
 #include "cli/backup/backup_schedule.h"

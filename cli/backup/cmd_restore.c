@@ -19,7 +19,7 @@
 #include "conf/data_dirs.h"
 #include "manifest/manifest.h"
 #include "rpc/rpc_incarnation.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 static int check_dirs(struct restore *x, const struct config *config)
 {

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/file.h"
 #include "base/hash.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "cli/bench/bench.h"
 
 struct usage {

@@ -9,7 +9,7 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
-#include "base/disk_error.h"
+#include "base/disk/disk_error.h"
 #include "base/error.h"
 #include "base/printable.h"
 #include "cli/cluster/cluster_pods.h"

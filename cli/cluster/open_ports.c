@@ -7,7 +7,7 @@
 
 #include "cli/daemons/host.h"
 #include "conf/program.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #define SHOWN_MAX 6 /* ports in the line for people; the JSON has all */
 

@@ -14,7 +14,7 @@
 #include "base/file.h"
 #include "cli/daemons/host.h"
 #include "io/net.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 bool host_is_loopback(const char *address)
 {

@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/kernel.h"
-#include "base/page_cache.h"
+#include "base/os/kernel.h"
+#include "base/disk/page_cache.h"
 #include "cli/doctor/doctor.h"
 #include "cli/release.h"
 #include "io/loop.h"

@@ -11,7 +11,7 @@
 #include "cli/doctor/doctor_host.h"
 #include "cli/release.h"
 #include "io/net.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 static int try_port(const char *listen, uint32_t port)
 {

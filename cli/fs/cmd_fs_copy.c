@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "base/namespace_path.h"
+#include "base/syntax/namespace_path.h"
 #include "cli/fs/copy.h"
 #include "cli/progress/interrupt.h"
 #include "cli/rpc/connect.h"

@@ -10,12 +10,12 @@
 #include <unistd.h>
 
 #include "attachment/tier.h"
-#include "base/boot_id.h"
+#include "base/os/boot_id.h"
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/kernel.h"
+#include "base/os/kernel.h"
 #include "base/printable.h"
 #include "cli/cluster/health.h"
 #include "cli/fs/block_states.h"

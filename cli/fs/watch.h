@@ -4,7 +4,7 @@
  * committed changes, and a check of the whole tree finds any that were missed. */
 #pragma once
 
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/text.h"
 #include "client/curvine.h"
 

@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <sys/stat.h>
 
-#include "base/bits.h"
+#include "base/data/bits.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "cli/fs/block_states.h"

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <sys/stat.h>
 
-#include "base/search.h"
+#include "base/data/search.h"
 #include "cli/fsck/fsck.h"
 #include "cli/rpc/connect.h"
 #include "client/rpc/client_query.h"

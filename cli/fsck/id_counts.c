@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/search.h"
+#include "base/data/search.h"
 
 #define CHUNK_BITS   16
 #define BITMAP_WORDS ((1u << CHUNK_BITS) / 16) /* a bitmap takes as much space as a list of so many ids */

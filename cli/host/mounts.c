@@ -15,7 +15,7 @@
 #include <sys/wait.h>
 
 #include "base/cleanup.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "base/printable.h"
 #include "cli/host/process.h"
 

@@ -8,7 +8,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "base/mount_table.h"
+#include "base/os/mount_table.h"
 #include "base/text.h"
 
 /* Finds the uppermost mount at exactly this path (absolute, without a final '/'). Errors: -ENOENT if it is not a mount

@@ -20,7 +20,7 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "base/error.h"
 #include "base/file.h"
 #include "base/old_glibc.h"

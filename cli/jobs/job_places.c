@@ -7,7 +7,7 @@
 #include "attachment/store_name.h"
 #include "base/error.h"
 #include "base/file.h"
-#include "base/namespace_path.h"
+#include "base/syntax/namespace_path.h"
 #include "base/printable.h"
 #include "base/utf8.h"
 #include "cli/jobs/job_order.h"

@@ -12,7 +12,7 @@
 #include "cli/rpc/process_list.h"
 #include "report/rows.h"
 #include "wire/membership.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 struct history {
     struct log_view view;

@@ -12,7 +12,7 @@
 #include "base/cleanup.h"
 #include "ufs/clouds/host_settings.h"
 #include "base/printable.h"
-#include "base/setting.h"
+#include "base/syntax/setting.h"
 #include "conf/nearest.h"
 #include "ufs/ufs_write.h"
 #include "attachment/attachment_writeback.h"

@@ -19,7 +19,7 @@
 #include "attachment/tier.h"
 #include "base/error.h"
 #include "base/list.h"
-#include "base/namespace_path.h"
+#include "base/syntax/namespace_path.h"
 #include "base/printable.h"
 #include "base/thread.h"
 #include "attachment/attachment_staleness.h"

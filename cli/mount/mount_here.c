@@ -14,7 +14,7 @@
 #include "auth/auth_ring.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/mount_probe.h"
+#include "base/os/mount_probe.h"
 #include "base/printable.h"
 #include "cli/daemons/local.h"
 #include "cli/host/mounts.h"

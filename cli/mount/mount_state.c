@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <limits.h>
 
-#include "base/mount_probe.h"
+#include "base/os/mount_probe.h"
 
 #define PROBE_MS 2000
 

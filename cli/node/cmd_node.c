@@ -21,7 +21,7 @@
 #include "client/rpc/cluster_map.h"
 #include "wire/meta_flags.h"
 #include "wire/operate.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #define WAIT_MS   600000
 #define ID_DIGITS 16

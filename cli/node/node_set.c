@@ -13,7 +13,7 @@
 #include "cli/rpc/records.h"
 #include "wire/operate.h"
 #include "wire/worker_map.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #define POLL_MS 5000
 #define MAP_MS  3000

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "cli/quota/quota.h"
 #include "client/rpc/client_query.h"
 #include "wire/meta_flags.h"

@@ -14,7 +14,7 @@
 #include "cli/rpc/cluster_view.h"
 #include "cli/rpc/connect.h"
 #include "rpc/rpc_client.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #define CHANGE_MS   30000
 #define CATCH_UP_MS 600000

@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/printable.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "cli/rpc/cluster_view.h"
 #include "cli/rpc/connect.h"
 

@@ -15,7 +15,7 @@
 #include "base/error.h"
 #include "cli/release.h"
 #include "cli/rpc/connect.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #define ONE_MS    3000 /* the timeout for the status of one master */
 #define GRACE_MS  700  /* the wait for the other masters, once the leader has responded */

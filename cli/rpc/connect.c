@@ -12,7 +12,7 @@
 
 #include "auth/auth_rights.h"
 #include "base/error.h"
-#include "base/namespace_path.h"
+#include "base/syntax/namespace_path.h"
 #include "cli/host/mounts.h"
 #include "cli/release.h"
 #include "cli/rpc/cluster_view.h"

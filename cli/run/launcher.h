@@ -2,7 +2,7 @@
 /* Finds this process's place in a job, from --hosts or from the variables of Slurm, mpirun or torchrun. */
 #pragma once
 
-#include "base/address.h"
+#include "base/syntax/address.h"
 #include "cli/cli.h"
 
 #define LAUNCHER_TASKS_MAX (1u << 20)

@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/file.h"

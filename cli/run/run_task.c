@@ -14,7 +14,7 @@
 #include <sys/wait.h>
 
 #include "base/clock.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "base/error.h"
 #include "base/old_glibc.h"
 #include "base/printable.h"

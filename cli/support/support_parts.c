@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "auth/auth_tls.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "base/error.h"
 #include "cli/daemons/local.h"
 #include "cli/release.h"
@@ -17,7 +17,7 @@
 #include "cli/support/support.h"
 #include "conf/common_options.h"
 #include "io/net.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #define WORDS_MAX 32
 

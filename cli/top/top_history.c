@@ -12,7 +12,7 @@
 #include "base/bytes.h"
 #include "base/cleanup.h"
 #include "base/error.h"
-#include "base/search.h"
+#include "base/data/search.h"
 
 #define FAMILY          "curvine top "
 #define MAGIC           FAMILY "1\n"

@@ -7,8 +7,8 @@
 #include <stdarg.h>
 #include <unistd.h>
 
-#include "base/namespace_path.h"
-#include "base/setting.h"
+#include "base/syntax/namespace_path.h"
+#include "base/syntax/setting.h"
 #include "cli/cli.h"
 #include "cli/host/mounts.h"
 #include "cli/rpc/connect.h"

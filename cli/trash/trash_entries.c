@@ -9,7 +9,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "cli/rpc/paths.h"
 #include "cli/trash/trash.h"
 #include "client/rpc/client_query.h"

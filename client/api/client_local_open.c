@@ -19,7 +19,7 @@
 #include "base/bound.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "client/client_options.h"
 #include "client/content/client_content.h"

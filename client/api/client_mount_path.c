@@ -14,8 +14,8 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "base/mount_table.h"
-#include "base/this_cluster.h"
+#include "base/os/mount_table.h"
+#include "base/os/this_cluster.h"
 #include "client/api/client_steps.h"
 #include "client/rpc/client_query.h"
 

@@ -7,7 +7,7 @@
 
 #include "base/cleanup.h"
 #include "base/error.h"
-#include "base/namespace_path.h"
+#include "base/syntax/namespace_path.h"
 #include "base/text.h"
 #include "client/api/client_api.h"
 #include "client/api/client_walk.h"

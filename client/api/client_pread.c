@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/hole.h"
+#include "base/disk/hole.h"
 #include "client/api/client_api.h"
 #include "client/cache/client_stamp.h"
 #include "client/client_open_file.h"

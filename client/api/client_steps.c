@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "base/namespace_path.h"
+#include "base/syntax/namespace_path.h"
 #include "client/api/client_local_open.h"
 #include "client/client_open_file.h"
 #include "wire/freeze.h"

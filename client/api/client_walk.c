@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/cleanup.h"
-#include "base/namespace_path.h"
+#include "base/syntax/namespace_path.h"
 
 #define SYMLINKS_MAX   40
 #define PATH_BYTES_MAX (64u << 10) /* the longest path after symlinks are expanded */

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/cleanup.h"
-#include "base/namespace_path.h"
+#include "base/syntax/namespace_path.h"
 #include "client/tree/client_listing.h"
 
 /* A directory with fewer files and no subdirectory is small: listing it costs mostly the round trip. */

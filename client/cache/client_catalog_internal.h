@@ -13,7 +13,7 @@
 #include <pthread.h>
 
 #include "base/clock.h"
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
 #include "client/cache/client_catalog.h"
 #include "wire/objects.h"

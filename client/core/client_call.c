@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"

@@ -11,7 +11,7 @@
 
 #include "base/bound.h"
 #include "base/bytes.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "base/hash.h"
 #include "wire/data_flags.h"
 #include "wire/frame.h"

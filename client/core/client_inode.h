@@ -8,9 +8,9 @@
 
 #include <pthread.h>
 
-#include "base/coverage.h"
-#include "base/link_table.h"
-#include "base/strides.h"
+#include "base/data/coverage.h"
+#include "base/data/link_table.h"
+#include "base/data/strides.h"
 #include "client/client_open_file.h"
 #include "client/core/client_cancel.h"
 #include "client/core/client_holds.h"

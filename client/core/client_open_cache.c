@@ -6,7 +6,7 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "client/core/client_open_cache.h"
 
 #define KEEP_NS NS_PER_S

@@ -14,7 +14,7 @@
  */
 #pragma once
 
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
 #include "client/delegation/delegation.h"
 #include "client/delegation/delegation_names.h"

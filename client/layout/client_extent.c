@@ -7,7 +7,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/error.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "client/layout/client_layout.h"
 
 /* Returns the index of the first extent at or after this block. */

@@ -46,7 +46,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
-#include "base/bits.h"
+#include "base/data/bits.h"
 #include "base/bound.h"
 #include "base/clock.h"
 #include "client/read/client_read.h"

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/read/client_read.h"

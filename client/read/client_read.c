@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/bits.h"
+#include "base/data/bits.h"
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/hole.h"
+#include "base/disk/hole.h"
 #include "client/cache/client_stamp.h"
 #include "client/client_open_file.h"
 #include "client/read/client_read.h"

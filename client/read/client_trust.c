@@ -13,9 +13,9 @@
 #include <errno.h>
 #include <sys/mman.h>
 
-#include "base/bits.h"
+#include "base/data/bits.h"
 #include "base/clock.h"
-#include "base/page_cache.h"
+#include "base/disk/page_cache.h"
 #include "client/read/client_read.h"
 
 #define SMALL_BYTES (64u << 10) /* for a smaller read, querying the kernel takes a notable share of the time */

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/bound.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "client/transport/client_transport.h"
 

@@ -28,7 +28,7 @@
 #include <stdlib.h>
 
 #include "base/bound.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "client/client_options.h"
 #include "client/transport/client_transport.h"

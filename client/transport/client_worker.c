@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/boot_id.h"
+#include "base/os/boot_id.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"

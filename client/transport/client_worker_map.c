@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "client/transport/client_transport.h"
 
 enum rank { RANK_SOUND, RANK_LEAVING, RANK_SICK, RANK_DOWN };

@@ -34,7 +34,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"

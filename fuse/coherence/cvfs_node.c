@@ -11,7 +11,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/hash.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/thread.h"
 #include "client/curvine.h"
 

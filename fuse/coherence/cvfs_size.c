@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "base/kernel.h"
+#include "base/os/kernel.h"
 #include "base/log.h"
 #include "base/random.h"
 #include "fuse/cvfs_internal.h"

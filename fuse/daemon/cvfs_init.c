@@ -12,7 +12,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "client/rpc/client_query.h"
 #include "fuse/daemon/cvfs_daemon.h"

@@ -11,7 +11,7 @@
 #include "base/array.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
-#include "base/search.h"
+#include "base/data/search.h"
 
 #define MARK_EVERY 64
 

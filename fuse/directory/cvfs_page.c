@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "base/search.h"
+#include "base/data/search.h"
 
 static int take_entry(struct cvfs_page *p, const struct curvine_dirent *e)
 {

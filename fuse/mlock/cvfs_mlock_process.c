@@ -18,9 +18,9 @@
 
 #include "base/clock.h"
 #include "base/file.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/old_glibc.h"
-#include "base/page_cache.h"
+#include "base/disk/page_cache.h"
 #include "fuse/mlock/cvfs_mlock.h"
 #include "fuse/mlock/cvfs_mlock_users.h"
 #include "io/net.h"

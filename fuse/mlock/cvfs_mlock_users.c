@@ -9,7 +9,7 @@
 #include <sys/sysmacros.h>
 
 #include "base/clock.h"
-#include "base/search.h"
+#include "base/data/search.h"
 
 struct search {
     struct cvfs_mlocked *files; /* sorted by inode */

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/crash.h"
-#include "base/hole.h"
+#include "base/os/crash.h"
+#include "base/disk/hole.h"
 
 /* Where this thread continues after a SIGBUS; NULL: it is reading no mapping. */
 static _Thread_local sigjmp_buf *volatile way_out;

@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <linux/fs.h>
 
-#include "base/this_cluster.h"
+#include "base/os/this_cluster.h"
 #include "client/rpc/client_query.h"
 #include "fuse/ops/cvfs_ops.h"
 

@@ -11,7 +11,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/object_header.h"
+#include "base/syntax/object_header.h"
 #include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 #include "gateway/s3/s3_peer.h"

@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 
 #include "base/list.h"
-#include "base/pool.h"
+#include "base/data/pool.h"
 #include "journal/driver/journal_driver.h"
 
 /* A message to a peer that is held back until the log write that it depends on is durable. */

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "base/queue.h"
+#include "base/data/queue.h"
 #include "base/thread.h"
 
 enum {

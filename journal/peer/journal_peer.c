@@ -11,7 +11,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "journal/driver/journal_status.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 enum {
     POLL_NS = NS_PER_S,

@@ -2,7 +2,7 @@
 /* Opens the journal's connections to the other journals, and reconnects with backoff. */
 #include <stdio.h>
 
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"

@@ -16,7 +16,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/rate.h"
+#include "base/data/rate.h"
 #include "journal/snapshot/journal_snapshot.h"
 #include "manifest/manifest.h"
 

@@ -13,7 +13,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/random.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "conf/dir_lock.h"
 #include "journal/store/journal_mark.h"
 #include "journal/store/journal_store_internal.h"

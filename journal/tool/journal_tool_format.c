@@ -13,7 +13,7 @@
 #include "conf/data_dirs.h"
 #include "journal/driver/journal_status.h"
 #include "journal/tool/journal_tool_internal.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 enum { NAME_MAX_SIZE = 64 };
 

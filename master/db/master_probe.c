@@ -4,7 +4,7 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
-#include "base/disk_probe.h"
+#include "base/disk/disk_probe.h"
 
 #define RECENT_NS (15 * NS_PER_S)
 

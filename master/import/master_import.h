@@ -37,7 +37,7 @@ struct master_import_name {
     struct text name;   /* the name in the namespace, escaped */
     struct text key;    /* the key below the directory's key; empty: equal to the name; "/": the empty key */
     struct text target; /* the target of a symlink */
-    struct text xattrs; /* the extended attributes, encoded as in base/xattr_list.h */
+    struct text xattrs; /* the extended attributes, encoded as in base/syntax/xattr_list.h */
     struct text version;
     uint32_t storage_class;
     uint64_t mtime_ns; /* the content's mtime; 0: use that of the identity */

@@ -9,7 +9,7 @@
 
 #include <pthread.h>
 
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 
 struct master_net;
 struct meta;

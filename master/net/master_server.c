@@ -8,11 +8,11 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "master/net/master_lock_waits.h"
 #include "master/net/master_net.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #define LOOPS_MAX 64
 

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/bound.h"
 #include "base/cleanup.h"
 #include "base/clock.h"

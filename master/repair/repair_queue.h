@@ -12,7 +12,7 @@
 #pragma once
 
 #include "base/error_text.h"
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
 #include "wire/message.h"
 

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "auth/auth_ring.h"
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/log.h"
 #include "conf/program.h"
 #include "master/watch/watch_internal.h"

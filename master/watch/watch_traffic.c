@@ -2,7 +2,7 @@
 /* Sums the bytes that each team reads and writes, and saves the sums as records. */
 #include "attachment/store_usage.h"
 #include "base/bound.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "master/watch/watch_internal.h"
 #include "report/rows.h"
 

@@ -17,7 +17,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "attachment/tier.h"
 
 /* The least time between refreshes of the workers' states, since each renewal of a session reads the map's version. */

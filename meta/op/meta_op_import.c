@@ -30,7 +30,7 @@
  */
 #include <dirent.h>
 
-#include "base/xattr_list.h"
+#include "base/syntax/xattr_list.h"
 #include "base/log.h"
 #include "meta/attachment/meta_changes.h"
 #include "meta/attachment/meta_freeze.h"

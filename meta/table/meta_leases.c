@@ -17,7 +17,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/hash.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "meta/table/meta_leases.h"
 
 #define DRIFT     10 /* a holder's clock may be slower by a tenth */

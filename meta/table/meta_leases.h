@@ -29,7 +29,7 @@
  */
 #pragma once
 
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
 #include "meta/table/meta_readable.h"
 #include "base/text.h"

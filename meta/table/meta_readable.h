@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/text.h"
 #include "wire/access.h"
 

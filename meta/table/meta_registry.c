@@ -10,7 +10,7 @@
 
 #include "base/array.h"
 #include "base/cleanup.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "attachment/attachment_staleness.h"
 
 static void row_free(struct registry_row *r)

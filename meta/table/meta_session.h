@@ -12,9 +12,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
-#include "base/pool.h"
+#include "base/data/pool.h"
 #include "meta/format/meta_format.h"
 
 /* The result of a slot's last request. Results without a row (errors, opens) last only as long as this leader. */

@@ -15,7 +15,7 @@
 
 #include "base/bytes.h"
 #include "base/hash.h"
-#include "base/xattr_changes.h"
+#include "base/syntax/xattr_changes.h"
 
 #define USER          TEXT("user.") /* other namespaces mean something to this cluster alone */
 #define ANY_NAME      TEXT("")

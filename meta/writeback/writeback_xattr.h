@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks which extended attributes write-back has to set or remove in the store (base/xattr_changes.h). Write-back must
+ * Tracks which extended attributes write-back has to set or remove in the store (base/syntax/xattr_changes.h). Write-back must
  * leave all others alone, since other programs may have set them in the store. A row beside the attributes lists the
  * changed names, until the store has the changes.
  *

@@ -7,7 +7,7 @@
 #include <limits.h>
 #include <sys/stat.h>
 
-#include "base/armor.h"
+#include "base/syntax/armor.h"
 #include "base/cleanup.h"
 #include "base/error.h"
 #include "base/file.h"

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 
 #include "auth/auth_key.h"
-#include "base/armor.h"
+#include "base/syntax/armor.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "base/address.h"
+#include "base/syntax/address.h"
 #include "base/error.h"
 
 #define OPTIONS_DEF    "conf/cluster_options.def"

@@ -11,8 +11,8 @@
 
 #include "base/error.h"
 #include "base/printable.h"
-#include "base/setting.h"
-#include "base/unit.h"
+#include "base/syntax/setting.h"
+#include "base/syntax/unit.h"
 #include "base/utf8.h"
 #include "conf/config_internal.h"
 #include "conf/nearest.h"

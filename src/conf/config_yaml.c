@@ -12,7 +12,7 @@
 
 #include "base/error.h"
 #include "base/log.h"
-#include "base/unit.h"
+#include "base/syntax/unit.h"
 #include "base/utf8.h"
 #include "conf/config_internal.h"
 

@@ -16,7 +16,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/heap.h"
+#include "base/os/heap.h"
 #include "base/log.h"
 #include "base/old_glibc.h"
 #include "conf/common_options.h"

@@ -11,7 +11,7 @@
 #include "conf/common_options.h"
 #include "conf/daemon_internal.h"
 #include "conf/json.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 static int page_metrics(void *arg, struct buf *out)
 {

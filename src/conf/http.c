@@ -11,7 +11,7 @@
 
 #include "base/error.h"
 #include "conf/http_certificate.h"
-#include "base/address.h"
+#include "base/syntax/address.h"
 #include "io/net.h"
 
 #define TEXT_TYPE "text/plain; charset=utf-8"

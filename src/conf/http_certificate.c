@@ -9,7 +9,7 @@
 #include <pthread.h>
 #include <unistd.h>
 
-#include "base/armor.h"
+#include "base/syntax/armor.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"

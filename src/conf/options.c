@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <strings.h>
 
-#include "base/address.h"
+#include "base/syntax/address.h"
 #include "base/cleanup.h"
 #include "conf/json.h"
 

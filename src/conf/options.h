@@ -61,7 +61,7 @@ static inline uint64_t option_space_bytes(uint64_t space, uint64_t total_bytes)
 enum option_form {
     OPTION_ANY,
     OPTION_HOST,    /* a host, which is stored without the brackets of "[::1]" */
-    OPTION_ADDRESS, /* an address in the syntax of base/address.h */
+    OPTION_ADDRESS, /* an address in the syntax of base/syntax/address.h */
     OPTION_PATH,
     OPTION_SPACE, /* a size that may also be a percentage */
     OPTION_RATE,  /* a size that may also be the word auto */

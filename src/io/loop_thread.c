@@ -14,7 +14,7 @@
 
 #include "base/error.h"
 #include "base/log.h"
-#include "base/page_cache.h"
+#include "base/disk/page_cache.h"
 
 #define SENDFILE_PIECE (1u << 20) /* bytes a try sends at most, so that one connection does not starve the others */
 

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/address.h"
+#include "base/syntax/address.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/this_cluster.h"
+#include "base/os/this_cluster.h"
 #include "client/rpc/client_query.h"
 #include "client/rpc/client_thread.h"
 

@@ -7,7 +7,7 @@
  * even if the object has. So in such attachments, a second pass of free refreshes the metadata of the known files.
  */
 #include "attachment/attachment_staleness.h"
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/bytes.h"
 #include "client/rpc/client_query.h"
 #include "client/tree/tree_walk.h"

@@ -11,7 +11,7 @@
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/rate.h"
+#include "base/data/rate.h"
 #include "base/thread.h"
 #include "base/thread_pool.h"
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/bound.h"
-#include "base/search.h"
+#include "base/data/search.h"
 
 bool lock_is_valid(const struct rec_lock *l)
 {

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
 #include "wire/message.h"
 

@@ -9,7 +9,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "base/search.h"
+#include "base/data/search.h"
 
 #define MANIFEST_MAGIC   0x5453464e414d5643ull /* "CVMANFST" */
 #define MANIFEST_VERSION 1

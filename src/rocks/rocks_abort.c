@@ -11,7 +11,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-#include "base/crash.h"
+#include "base/os/crash.h"
 
 #define FRAMES_MAX 16
 

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"

@@ -8,12 +8,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"

@@ -10,7 +10,7 @@
 
 #include <stdatomic.h>
 
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "rpc/rdma_peer.h"
 #include "rpc/rpc_handshake.h"
 #include "rpc/rpc_server.h"

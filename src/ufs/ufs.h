@@ -61,7 +61,7 @@ struct ufs_entry {
     uint32_t mode, uid, gid; /* permission bits and owners; mode 0: the store has none */
     /* A symlink's target; "": the link leads out of the store. Borrowed while the callback runs. */
     struct text target;
-    /* The extended attributes (base/xattr_list.h), if op->attributes is set. Borrowed like target. */
+    /* The extended attributes (base/syntax/xattr_list.h), if op->attributes is set. Borrowed like target. */
     struct text xattrs;
     char storage_class[24];         /* the class as the bucket's service names it; "": not reported */
     char version[UFS_VERSION_SIZE]; /* with op->as_of_ns: the store's version id; "": none */

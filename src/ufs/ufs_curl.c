@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 
 #define BYTES_PER_ITERATION (1u << 20) /* the most bytes of one socket before the loop serves the others */
 #define LOOKUPS_PER_S       32u        /* the most uncached DNS lookups a second, for one store on one loop */

@@ -27,9 +27,9 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "base/error.h"
-#include "base/this_cluster.h"
+#include "base/os/this_cluster.h"
 #include "ufs/ufs_http_head.h"
 #include "ufs/ufs_impl.h"
 #include "ufs/ufs_text.h"

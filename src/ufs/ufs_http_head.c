@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "base/clock.h"
-#include "base/this_cluster.h"
+#include "base/os/this_cluster.h"
 
 static bool header_value(const char *line, size_t n, const char *name, struct text *ret)
 {

@@ -11,7 +11,7 @@
 #include "base/cleanup.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/xattr_changes.h"
+#include "base/syntax/xattr_changes.h"
 #include "ufs/ufs_text.h"
 
 static const struct {

@@ -8,7 +8,7 @@
 
 #include "base/bound.h"
 #include "base/cleanup.h"
-#include "base/host.h"
+#include "base/os/host.h"
 
 /* Pools of free download buffers. New memory would cost more in page faults than the copy into it. */
 static struct spares {

@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "base/clock.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "ufs/ufs_http.h"
 
 #define FLUSH_MS    500 /* after this time, a partly filled download buffer is passed on */

@@ -63,7 +63,7 @@ struct ufs_attributes {
     unsigned xattr_count;
     unsigned unchanged;  /* bits of enum ufs_attribute that nobody has set, so the previous object's values stay */
     bool removes_xattrs; /* remove those "user.*" attributes of the previous object that `xattrs` lacks */
-    struct text xattr_changes; /* unless empty, only these xattrs are set or removed (base/xattr_changes.h). Borrowed */
+    struct text xattr_changes; /* unless empty, only these xattrs are set or removed (base/syntax/xattr_changes.h). Borrowed */
     /* The new object's headers. If set, only a file's owners and ACL are inherited. Borrowed until done. */
     struct text description;
     bool new_content; /* `description` was set for earlier content, so its Content-Encoding may be wrong */

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* For tests of the shares in base/descriptors.h. */
+/* For tests of the shares in base/os/descriptors.h. */
 #pragma once
 
 #include <dirent.h>
 
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 #include "tests/unit/unit.h"
 
 /* Pretend that others use all of a share but so many. */

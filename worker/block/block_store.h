@@ -166,7 +166,7 @@ struct block_store_status {
 void block_store_status(struct block_store *s, struct block_store_status *ret);
 
 /* Report that a file operation in the directory gave error r while doing `what`. If the error means that the disk has
- * failed (base/disk_error.h), the directory leaves service. Any other error is only logged, and the caller's request
+ * failed (base/disk/disk_error.h), the directory leaves service. Any other error is only logged, and the caller's request
  * fails. Returns r. */
 int block_store_io_error(struct block_store *s, int r, const char *what);
 

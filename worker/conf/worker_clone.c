@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/boot_id.h"
+#include "base/os/boot_id.h"
 #include "base/error.h"
 #include "base/file.h"
 #include "conf/data_dirs.h"

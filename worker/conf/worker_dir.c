@@ -10,7 +10,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"

@@ -4,7 +4,7 @@
 #include "base/array.h"
 #include "base/bound.h"
 #include "base/error.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "worker/core/worker_exports_internal.h"
 
 uint32_t exports_place(const struct worker_exports *x, struct held h)

@@ -9,7 +9,7 @@
 #include "base/bound.h"
 #include "base/cleanup.h"
 #include "base/clock.h"
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
 #include "base/random.h"
 

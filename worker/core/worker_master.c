@@ -22,7 +22,7 @@
 
 #include <errno.h>
 
-#include "base/boot_id.h"
+#include "base/os/boot_id.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"

@@ -7,7 +7,7 @@
  */
 #include "worker/fill/block_sources.h"
 
-#include "base/bits.h"
+#include "base/data/bits.h"
 #include "base/clock.h"
 #include "base/error.h"
 

@@ -5,8 +5,8 @@
 #include <errno.h>
 
 #include "base/clock.h"
-#include "base/descriptors.h"
-#include "base/host.h"
+#include "base/os/descriptors.h"
+#include "base/os/host.h"
 #include "ufs/ufs_line.h"
 
 #define PACE_MS     20 /* under the option fill_rate: the interval at which waiting fetches are checked */

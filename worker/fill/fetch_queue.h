@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "base/rate.h"
+#include "base/data/rate.h"
 #include "worker/core/worker_attachments.h"
 
 /* Under the option fill_rate, one range or burst has at most 1/FETCH_RATE_PARTS of a second's bytes. */

@@ -2,10 +2,10 @@
 /* The worker's map of the other workers and its connections to them. Slow and failed peers are avoided for a while. */
 #include "worker/fill/fill_peers.h"
 
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/log.h"
 #include "io/loop_group.h"
 #include "place/place.h"

@@ -19,11 +19,11 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#include "base/bits.h"
+#include "base/data/bits.h"
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/hash.h"
-#include "base/rate.h"
+#include "base/data/rate.h"
 #include "worker/fill/fill_peers.h"
 #include "worker/core/worker_history.h"
 

@@ -6,7 +6,7 @@
 
 #include "base/bound.h"
 #include "base/error.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "worker/fill/recent_blocks.h"
 
 #define IN_USE_MAX 64 /* host_copies_admit() gives up after finding this many copies in use */

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
 #include "worker/core/worker_core.h"
 

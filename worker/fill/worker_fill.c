@@ -7,7 +7,7 @@
 
 #include <errno.h>
 
-#include "base/bits.h"
+#include "base/data/bits.h"
 #include "base/bound.h"
 #include "base/clock.h"
 #include "base/error.h"

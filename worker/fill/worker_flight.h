@@ -20,7 +20,7 @@
  */
 #pragma once
 
-#include "base/disk_error.h"
+#include "base/disk/disk_error.h"
 #include "base/error.h"
 #include "worker/fill/block_pull.h"
 #include "worker/fill/fetch_queue.h"

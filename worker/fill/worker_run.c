@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/bits.h"
+#include "base/data/bits.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"

@@ -10,7 +10,7 @@
 
 #include "base/error.h"
 #include "base/hash.h"
-#include "base/xattr_list.h"
+#include "base/syntax/xattr_list.h"
 #include "client/tree/replacement.h"
 #include "job/job_why.h"
 #include "ufs/ufs_text.h"

@@ -24,7 +24,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "base/thread.h"
 #include "client/rpc/client_query.h"
 #include "client/rpc/cluster_map.h"

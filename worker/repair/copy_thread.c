@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/rate.h"
+#include "base/data/rate.h"
 
 #define REQUEST_NS (10 * NS_PER_S)
 

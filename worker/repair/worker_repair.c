@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/error_text.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "base/thread_pool.h"
 #include "client/rpc/client_query.h"

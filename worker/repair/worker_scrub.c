@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 
 #define FORMAT  1

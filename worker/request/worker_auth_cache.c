@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "wire/catalog.h"
 #include "worker/core/worker_master.h"

@@ -15,7 +15,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "base/page_cache.h"
+#include "base/disk/page_cache.h"
 #include "rpc/rpc_buffer.h"
 #include "worker/block/disk/block_io.h"
 #include "worker/fill/reader_trees.h"

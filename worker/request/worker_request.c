@@ -8,7 +8,7 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
-#include "base/disk_error.h"
+#include "base/disk/disk_error.h"
 #include "base/error.h"
 #include "rpc/rpc_buffer.h"
 #include "worker/fill/fill_prefetch.h"

@@ -14,7 +14,7 @@
  */
 #pragma once
 
-#include "base/bits.h"
+#include "base/data/bits.h"
 #include "base/slow.h"
 #include "io/loop.h"
 #include "rpc/rpc_server.h"

@@ -17,8 +17,8 @@
 #include <sys/stat.h>
 
 #include "base/error.h"
-#include "base/host.h"
-#include "base/page_cache.h"
+#include "base/os/host.h"
+#include "base/disk/page_cache.h"
 #include "worker/core/worker_exports.h"
 #include "worker/request/worker_request.h"
 

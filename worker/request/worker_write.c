@@ -11,7 +11,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
-#include "base/disk_error.h"
+#include "base/disk/disk_error.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/cleanup.h"

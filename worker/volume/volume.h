@@ -34,7 +34,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 #include "base/list.h"
 #include "worker/block/store/block_move.h"
 #include "worker/volume/volume_queue.h"

@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
-#include "base/disk_error.h"
+#include "base/disk/disk_error.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "base/random.h"

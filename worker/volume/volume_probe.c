@@ -21,8 +21,8 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
-#include "base/disk_error.h"
-#include "base/disk_probe.h"
+#include "base/disk/disk_error.h"
+#include "base/disk/disk_probe.h"
 #include "base/error.h"
 #include "base/thread.h"
 #include "worker/volume/volume.h"
@@ -44,7 +44,7 @@ static bool rest(struct volume_probe *p)
 }
 
 /* Read the file `identity` from the disk. Errors: -ENOENT, -ENOTDIR the disk was unmounted, or the directory is gone;
- * those that mean a failed disk (base/disk_error.h). */
+ * those that mean a failed disk (base/disk/disk_error.h). */
 static int read_identity(struct volume *vol)
 {
     char path[WORKER_PATH_MAX + 16];

@@ -4,7 +4,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "worker/volume/volume.h"
 

@@ -15,7 +15,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "worker/volume/volume.h"
 
 #define POLICY_WAIT_NS NS_PER_S

@@ -2,7 +2,7 @@
 /* Keeps the uploads of one worker within worker.upload_rate: a leaky bucket, first come, first served. Owner: the background loop. */
 #pragma once
 
-#include "base/rate.h"
+#include "base/data/rate.h"
 #include "io/loop.h"
 #include "worker/conf/worker_options.h"
 

@@ -15,7 +15,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/log.h"
-#include "base/xattr_changes.h"
+#include "base/syntax/xattr_changes.h"
 #include "attachment/attachment_key.h"
 #include "attachment/object_record.h"
 #include "wire/objects.h"

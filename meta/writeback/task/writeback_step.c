@@ -2,7 +2,7 @@
 /* Updates an inode's row as a step (one request to the store) starts, makes progress, succeeds or fails. Both planners
  * use it. */
 #include "attachment/attachment_key.h"
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "meta/writeback/task/writeback_task.h"
 #include "meta/writeback/writeback_overwrite.h"
 #include "meta/writeback/writeback_record.h"

@@ -12,8 +12,8 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "base/xattr_list.h"
-#include "base/object_header.h"
+#include "base/syntax/xattr_list.h"
+#include "base/syntax/object_header.h"
 #include "ufs/ufs_content_type.h"
 #include "ufs/ufs_url.h"
 

@@ -33,7 +33,7 @@ void bucket_meta_read(const struct bucket_headers *seen, struct ufs_entry *entry
 /* Returns the target of a symlink whose object is empty, or "" if the content is the target. */
 const char *bucket_meta_target(const struct bucket_headers *seen);
 
-/* Appends the attributes "user.*" to a list of base/xattr_list.h. Malformed ones are left out. */
+/* Appends the attributes "user.*" to a list of base/syntax/xattr_list.h. Malformed ones are left out. */
 void bucket_meta_read_xattrs(const struct bucket_headers *seen, struct buf *list);
 
 struct bucket_meta_rules {

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
 #include "ufs/bucket/bucket_job.h"
 

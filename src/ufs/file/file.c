@@ -9,8 +9,8 @@
 
 #include "base/error.h"
 #include "base/log.h"
-#include "base/this_cluster.h"
-#include "base/xattr_list.h"
+#include "base/os/this_cluster.h"
+#include "base/syntax/xattr_list.h"
 #include "ufs/file/file_job.h"
 
 static int add_xattr(void *list, const char *name, struct text value)

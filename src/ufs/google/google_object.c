@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
-#include "base/object_header.h"
+#include "base/syntax/object_header.h"
 #include "ufs/google/google.h"
 
 /* An internal header with, as JSON, the metadata entries that are no valid headers. */

@@ -2,7 +2,7 @@
 /* Fetches the properties that a FileStatus lacks: extended attributes, and whether a file emulates a symlink. Each name
  * costs a GETXATTRS. */
 #include "base/error.h"
-#include "base/xattr_list.h"
+#include "base/syntax/xattr_list.h"
 #include "ufs/hdfs/hdfs_job.h"
 
 #define FETCHERS 16

@@ -13,7 +13,7 @@
 
 #include "base/cleanup.h"
 #include "base/clock.h"
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 
 #define OUTPUT_MAX (64u << 10)
 #define POLL_MS    50 /* how soon a stop is noticed */

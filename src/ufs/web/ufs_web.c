@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <strings.h>
 
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"

@@ -20,7 +20,7 @@
 
 #include "base/random.h"
 
-#include "base/kernel.h"
+#include "base/os/kernel.h"
 
 #define LOG_MAX 4096
 

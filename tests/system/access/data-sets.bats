@@ -32,7 +32,7 @@ questions() {
 }
 
 # On each connection, all eight threads may ask before the first response is there.
-# The control loop has a connection, and so has each data loop (src/base/host.c).
+# The control loop has a connection, and so has each data loop (src/base/os/host.c).
 is_cheap() { # KEY
     local before spent loops=$(($(nproc) / 2))
     loops=$((loops < 1 ? 1 : loops > 32 ? 32 : loops))

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "base/backoff.h"
+#include "base/data/backoff.h"
 
 #include "base/cleanup.h"
 #include "tests/unit/unit.h"

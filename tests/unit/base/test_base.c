@@ -9,8 +9,8 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/list.h"
-#include "base/pool.h"
-#include "base/queue.h"
+#include "base/data/pool.h"
+#include "base/data/queue.h"
 #include "base/random.h"
 #include "base/text.h"
 

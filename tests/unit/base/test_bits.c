@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "base/bits.h"
+#include "base/data/bits.h"
 
 #include "tests/unit/unit.h"
 

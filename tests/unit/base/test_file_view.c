@@ -4,7 +4,7 @@
 #include <fcntl.h>
 #include <sys/mman.h>
 
-#include "base/file_view.h"
+#include "base/disk/file_view.h"
 
 #define FAR (1ull << 30)
 

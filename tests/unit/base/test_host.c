@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "base/cleanup.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "tests/unit/base/put_file.h"
 
 #define MIB (UINT64_C(1) << 20)

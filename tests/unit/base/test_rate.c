@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/unit.h"
 
-#include "base/rate.h"
+#include "base/data/rate.h"
 
 TEST(the_delay_follows_the_bytes_the_time_and_a_changed_limit)
 {

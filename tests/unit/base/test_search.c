@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "base/search.h"
+#include "base/data/search.h"
 
 #include <stdint.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/unit/unit.h"
 
-#include "base/strides.h"
+#include "base/data/strides.h"
 
 #define COLUMN (UINT64_C(512) << 10)
 

@@ -4,7 +4,7 @@
 
 #include <errno.h>
 
-#include "base/address.h"
+#include "base/syntax/address.h"
 #include "base/cleanup.h"
 #include "base/utf8.h"
 

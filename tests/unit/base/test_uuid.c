@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "base/boot_id.h"
+#include "base/os/boot_id.h"
 #include "base/cleanup.h"
 #include "tests/unit/unit.h"
 

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/boot_id.h"
+#include "base/os/boot_id.h"
 #include "base/bytes.h"
 #include "base/cleanup.h"
 #include "base/clock.h"

@@ -2,7 +2,7 @@
 /* A worker of this host punches its replica after a reader has looked at the block's generation, and before it reads. */
 #include "tests/unit/client/client_data.h"
 
-#include "base/page_cache.h"
+#include "base/disk/page_cache.h"
 #include "client/cache/client_stamp.h"
 
 static struct curvine *cv;
@@ -11,7 +11,7 @@ static uint8_t content[RIG_BLOCK], got[RIG_BLOCK];
 static struct rig_worker *first, *second;
 static void (*_Atomic meanwhile)(void);
 
-/* These take the place of base/page_cache.c. A reader asks about the page cache last of all before it reads. */
+/* These take the place of base/disk/page_cache.c. A reader asks about the page cache last of all before it reads. */
 bool page_cache_may_query(uid_t owner)
 {
     return true;

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/random.h"
-#include "base/page_cache.h"
+#include "base/disk/page_cache.h"
 #include "io/loop_internal.h"
 #include "io/net.h"
 

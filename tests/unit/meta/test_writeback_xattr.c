@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which extended attributes a task changes, in the simulation of writeback_world.h. */
-#include "base/xattr_changes.h"
+#include "base/syntax/xattr_changes.h"
 #include "tests/unit/meta/writeback_world.h"
 #include "wire/meta_flags.h"
 #include "wire/objects.h"

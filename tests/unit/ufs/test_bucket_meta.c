@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "base/xattr_list.h"
+#include "base/syntax/xattr_list.h"
 #include "ufs/bucket/bucket_meta.h"
 
 static const char *xattrs_of(const char *header)

@@ -7,7 +7,7 @@
 #include <sys/syscall.h>
 #include <sys/vfs.h>
 
-#include "base/page_cache.h"
+#include "base/disk/page_cache.h"
 #include "worker/block/disk/block_io.h"
 #include "worker/core/worker_core.h"
 #include "worker/fill/worker_flight.h"

@@ -15,7 +15,7 @@
 #include "base/bound.h"
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "base/disk_error.h"
+#include "base/disk/disk_error.h"
 #include "base/error.h"
 #include "base/list.h"
 #include "base/log.h"

@@ -22,9 +22,9 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "base/boot_id.h"
+#include "base/os/boot_id.h"
 #include "base/cleanup.h"
-#include "base/disk_error.h"
+#include "base/disk/disk_error.h"
 #include "base/error.h"
 #include "base/file.h"
 

@@ -12,7 +12,7 @@ int block_drop(struct block_store *s, struct block *b, uint64_t chunks);
 
 /* Drop all chunks of a cached version that a writer cannot build on, as block_drop() does. An exported file cannot be
  * unlinked while it has written blocks, which may be this writer's. Then the chunks are punched anyway, as after a
- * truncation, and the file's readers notice the hole (base/hole.h). */
+ * truncation, and the file's readers notice the hole (base/disk/hole.h). */
 int block_drop_for_writer(struct block_store *s, struct block *b);
 
 /* Drop all of a claimed block, with its written data and its epoch, even in an exported file. The rows are synced.

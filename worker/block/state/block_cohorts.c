@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "base/search.h"
+#include "base/data/search.h"
 
 #define COHORT_PART 128u /* a cohort with this part of the capacity takes no later ids */
 

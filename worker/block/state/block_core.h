@@ -50,11 +50,11 @@
 #include <stdatomic.h>
 #include <string.h>
 
-#include "base/bits.h"
-#include "base/disk_error.h"
+#include "base/data/bits.h"
+#include "base/disk/disk_error.h"
 #include "base/error.h"
 #include "base/list.h"
-#include "base/pool.h"
+#include "base/data/pool.h"
 #include "worker/block/disk/block_dir.h"
 #include "worker/block/state/block_cohorts.h"
 #include "worker/block/state/block_sample.h"

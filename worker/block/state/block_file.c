@@ -7,7 +7,7 @@
 
 #include <fcntl.h>
 
-#include "base/file_view.h"
+#include "base/disk/file_view.h"
 #include "base/hash.h"
 #include "base/log.h"
 #include "worker/block/state/block_commit.h"

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "base/bytes.h"
-#include "base/disk_error.h"
+#include "base/disk/disk_error.h"
 #include "base/error.h"
 #include "base/log.h"
 #include "worker/block/state/block_state.h"

@@ -30,9 +30,9 @@
 #include <sys/vfs.h>
 
 #include "base/hash.h"
-#include "base/host.h"
+#include "base/os/host.h"
 #include "base/log.h"
-#include "base/page_cache.h"
+#include "base/disk/page_cache.h"
 #include "worker/block/state/block_generations.h"
 #include "worker/block/state/block_state.h"
 

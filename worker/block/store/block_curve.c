@@ -8,7 +8,7 @@
 
 #include "base/bound.h"
 #include "base/clock.h"
-#include "base/search.h"
+#include "base/data/search.h"
 #include "worker/block/state/block_evict.h"
 
 #define HOUR_NS     (3600 * NS_PER_S)

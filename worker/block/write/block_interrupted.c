@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-#include "base/search.h"
+#include "base/data/search.h"
 #include "worker/block/state/block_commit.h"
 #include "worker/block/state/block_state.h"
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Limits the arenas of malloc, and returns free memory to the kernel (heap.h). */
-#include "base/heap.h"
+#include "base/os/heap.h"
 
 #include <malloc.h>
 
 #include "base/clock.h"
-#include "base/host.h"
+#include "base/os/host.h"
 
 void heap_limit_arenas(void)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Divides the limit of open files among their uses, and counts each use (descriptors.h). */
-#include "base/descriptors.h"
+#include "base/os/descriptors.h"
 
 #include <stdatomic.h>
 #include <sys/resource.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Estimates how much of a file a reader has read (coverage.h). */
-#include "base/coverage.h"
+#include "base/data/coverage.h"
 
 #include "base/cleanup.h"
 #include "base/hash.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The slab pool of equal objects (pool.h). */
-#include "base/pool.h"
+#include "base/data/pool.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Probes a FUSE mount from a child process (mount_probe.h). */
-#include "base/mount_probe.h"
+#include "base/os/mount_probe.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Finds the cores and memory of this process, and derives the defaults (host.h). */
-#include "base/host.h"
+#include "base/os/host.h"
 
 #include <limits.h>
 #include <pthread.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An intrusive, chained hash table with integer keys (link_table.h). */
-#include "base/link_table.h"
+#include "base/data/link_table.h"
 
 #include <assert.h>
 #include <errno.h>

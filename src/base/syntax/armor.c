@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Normalizes PEM files, and recognizes other formats of keys and certificates (armor.h). */
-#include "base/armor.h"
+#include "base/syntax/armor.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Splits and validates network addresses (address.h). */
-#include "base/address.h"
+#include "base/syntax/address.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Queries the page cache with cachestat(2) or mincore(2) (page_cache.h). */
-#include "base/page_cache.h"
+#include "base/disk/page_cache.h"
 
 #include <errno.h>
 #include <linux/capability.h>
@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/cleanup.h"
-#include "base/file_view.h"
+#include "base/disk/file_view.h"
 
 #define STEP_PAGES   256
 #define UID_UNMAPPED 65534 /* the uid that a user namespace shows for an unmapped owner; its root has no rights there */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Cached mappings of open files for mincore(2) (file_view.h). */
-#include "base/file_view.h"
+#include "base/disk/file_view.h"
 
 #include <assert.h>
 #include <stdatomic.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Classifies the errors of file operations: a failed disk, or a temporary shortage of descriptors or memory
  * (disk_error.h). */
-#include "base/disk_error.h"
+#include "base/disk/disk_error.h"
 
 #include <errno.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The signal handlers that report a crash (crash.h). */
-#include "base/crash.h"
+#include "base/os/crash.h"
 
 #include <execinfo.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Keeps the id of this process's cluster, and recognizes its mounts (this_cluster.h). */
-#include "base/this_cluster.h"
+#include "base/os/this_cluster.h"
 
 #include <fcntl.h>
 #include <limits.h>

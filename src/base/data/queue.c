@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A bounded queue with many producers and one consumer (queue.h). */
-#include "base/queue.h"
+#include "base/data/queue.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The test write that detects a hanging or failed disk (disk_probe.h). */
-#include "base/disk_probe.h"
+#include "base/disk/disk_probe.h"
 
 #include <errno.h>
 #include <fcntl.h>

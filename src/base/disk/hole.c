@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "base/cleanup.h"
-#include "base/hole.h"
+#include "base/disk/hole.h"
 
 #define PAGE   4096u /* the smallest page size */
 #define SAMPLE 32u   /* bytes that are checked for zeros at each place */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses /proc/self/mountinfo, and finds the Curvine mount of a path (mount_table.h). */
-#include "base/mount_table.h"
+#include "base/os/mount_table.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Detects and predicts strided reads (strides.h). */
-#include "base/strides.h"
+#include "base/data/strides.h"
 
 #include "base/cleanup.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads the kernel's id of the current boot (boot_id.h). */
-#include "base/boot_id.h"
+#include "base/os/boot_id.h"
 
 #include <errno.h>
 #include <fcntl.h>
