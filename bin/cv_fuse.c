@@ -194,7 +194,7 @@ static int find_root(struct curvine *cv, const char *path, uint64_t *ret)
 static void say_unsaved(struct curvine *cv, const char *path)
 {
     const struct msg_writeback_status m = {.head = {.uid = geteuid(), .gid = getegid()}};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_writeback_status_response a;
     if (client_query(cv, MSG_writeback_status, msg_writeback_status_desc(), &m, UNSAVED_WAIT_MS, &body) < 0 ||
         msg_writeback_status_response_decode(body.p, body.n, &a) < 0)

@@ -79,7 +79,7 @@ int main(int argc, char **argv)
         return DAEMON_USAGE;
     signal(SIGPIPE, SIG_IGN);
     const struct option_list *list = &config_options(daemon_config(d), cluster)->masters;
-    struct buf masters cleanup(buf_fini) = {0};
+    struct buf masters cleanup(buf_fini) = {};
     for (uint32_t i = 0; i < list->n; i++)
         put(&masters, "%s%s", i ? "," : "", list->items[i]);
     const struct gateway_config config = {

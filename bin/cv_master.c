@@ -107,7 +107,7 @@ static int restore(const struct config *config, int count, char **arguments)
     static const struct option names[] = {
         {"cluster", required_argument, NULL, 'C'}, {"from", required_argument, NULL, 'f'},
         {"revoke", required_argument, NULL, 'r'},  {"access", required_argument, NULL, 'a'},
-        {"dir", required_argument, NULL, 'd'},     {0}};
+        {"dir", required_argument, NULL, 'd'},     {}};
     const char *dir = o->dir, *id = NULL, *from = NULL, *keys = "", *mode = "";
     optind = 0; /* restart getopt, which daemon_new() has used */
     for (int c; (c = getopt_long(count, arguments, "d:", names, NULL)) != -1;) {
@@ -118,7 +118,7 @@ static int restore(const struct config *config, int count, char **arguments)
     struct uuid cluster;
     if (arguments[optind] || !id || !from || (*mode && !access_mode_of(text_of(mode))) || uuid_parse(id, &cluster) < 0)
         return usage();
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     uint64_t index = 0;
     int r = data_dirs_check(config, dir, cluster, &why);
     if (r == 0)
@@ -149,7 +149,7 @@ static int describe(const struct config *config, int count, char **arguments)
 
 static int check(const struct config *config, int count, char **arguments)
 {
-    static const struct option names[] = {{"dir", required_argument, NULL, 'd'}, {0}};
+    static const struct option names[] = {{"dir", required_argument, NULL, 'd'}, {}};
     const char *dir = config_options(config, master)->dir;
     uint64_t rows = 0;
     optind = 0;
@@ -175,7 +175,7 @@ static int format(const struct config *config, int count, char **arguments)
     if (daemon_format_arguments(count, arguments, &id, &dir, &open) < 0)
         return usage();
     struct uuid cluster = uuid_new(), there;
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     char text[UUID_STRING];
     if (!id)
         return data_dir_whose(master_dir_cluster(dir, &there), there);
@@ -223,7 +223,7 @@ static int rejoin(const struct config *config, int count, char **arguments)
 {
     const struct master_options *o = config_options(config, master);
     static const struct option names[] = {
-        {"yes", required_argument, NULL, 'y'}, {"dir", required_argument, NULL, 'd'}, {0}};
+        {"yes", required_argument, NULL, 'y'}, {"dir", required_argument, NULL, 'd'}, {}};
     const char *dir = o->dir, *yes = NULL;
     int lock_fd cleanup(closep) = -1;
     pid_t holder = 0;

@@ -134,7 +134,7 @@ static int format(const struct config *config, int count, char **arguments)
     bool open;
     if (daemon_format_arguments(count, arguments, &id, &dir, &open) < 0)
         return usage();
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     struct uuid cluster, there;
     struct worker_dir d;
     uint64_t worker;
@@ -186,7 +186,7 @@ static int await_masters(const char *masters, struct curvine **ret)
  * formatted when they are opened. The masters supply the cluster's id. Returns an exit status. */
 static int format_temporary(struct daemon *d, const struct worker_options *o)
 {
-    struct buf masters cleanup(buf_fini) = {0};
+    struct buf masters cleanup(buf_fini) = {};
     struct curvine *cv = NULL;
     struct worker_dir dir;
     struct uuid cluster;

@@ -24,7 +24,7 @@ static int parse_pages(const char *value, uint64_t *ret)
 
 static bool is_size(const char *value)
 {
-    return parse_size(value, &(uint64_t){0}) == 0;
+    return parse_size(value, &(uint64_t){}) == 0;
 }
 
 static bool is_size_or_start(const char *value)
@@ -74,16 +74,16 @@ const struct flag_row cli_global_flags[] = {
     FLAG("v", "verbose", "say more about what is done, on standard error")
     FLAG("h", "help", "the help of a command")
     FLAG("", "version", "the version of cv")
-    {0},
+    {},
 };
 // clang-format on
 
 const struct cli_command cli_commands[] = {
 #define CMD(group, id, name, args, summary, rows, examples)                                                            \
-    {group, name, args, summary, (const struct flag_row[]){rows{0}}, examples},
+    {group, name, args, summary, (const struct flag_row[]){rows{}}, examples},
 #include "cli/commands.def"
 #undef CMD
-    {0},
+    {},
 };
 
 /* Returns whether `word` is the n-th (0 or 1) word of the name. */
@@ -123,7 +123,7 @@ bool cli_is_of_family(const struct cli_command *c, const char *name)
     return word_is(c->name, 0, name);
 }
 
-/* ---- aliases and advice for what people type by habit (habits.def) ----------------------------------------------- */
+/* ---- aliases and advice for what people type by habit (habits.def) ---------------------------------------------- */
 
 enum habit_kind { HABIT_SAME, HABIT_COMMAND, HABIT_OPTION };
 

@@ -40,7 +40,7 @@ bool cli_is_local(struct cli *cli, char *dir, size_t size)
 
 bool release_find(struct cli *cli, struct release *ret)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     struct release r;
     char path[PATH_MAX];
     const char *config = cli->masters ? NULL : cli_config_path(cli), *slash = config ? strrchr(config, '/') : NULL;
@@ -56,12 +56,12 @@ bool release_find(struct cli *cli, struct release *ret)
     return true;
 }
 
-/* ---- naming the cluster in messages ------------------------------------------------------------------------------ */
+/* ---- naming the cluster in messages ----------------------------------------------------------------------------- */
 
 /* Returns whether cv would find the same configuration without options. */
 static bool is_usual(struct cli *cli)
 {
-    struct cli bare = {0};
+    struct cli bare = {};
     char here[PATH_MAX], usual[PATH_MAX];
     const char *path = cli_config_path(cli);
     if (!path || !realpath(path, here))
@@ -144,7 +144,7 @@ static bool selects_cluster(const char *p)
 
 const char *cli_typed(struct cli *cli, const char *text)
 {
-    struct buf b = {0};
+    struct buf b = {};
     struct release pods;
     const bool in_pod = release_find(cli, &pods);
     int r = 0;

@@ -397,7 +397,7 @@ void curvine_cancel(struct curvine *cv, struct curvine_request *request);
 int curvine_run(struct curvine *cv, struct curvine_request *request);
 void curvine_request_free(struct curvine_request *request);
 
-/* ---- completion queues: for event loops, and for languages whose code must not run on a thread of the library ------- */
+/* ---- completion queues: for event loops, and for languages whose code must not run on a thread of the library --- */
 
 /* Create a completion queue. Any thread may call this, and any number of handles may share a queue. Errors: -ENOMEM,
  * -EMFILE. */
@@ -483,7 +483,7 @@ int curvine_hosts(struct curvine_file *file, uint64_t offset, uint64_t n,
                   int (*each)(uint64_t offset, uint64_t n, const char *const *hosts, unsigned count, void *arg),
                   void *arg);
 
-/* ---- by path, waiting: for tools and applications ----------------------------------------------------------------- */
+/* ---- by path, waiting: for tools and applications --------------------------------------------------------------- */
 
 /* These act as this process's user. flags: CURVINE_FOLLOW, CURVINE_NO_SYMLINKS. For another caller, extended
  * attributes, access, statfs and mknod, give curvine_run() a request with a path. */

@@ -257,7 +257,7 @@ struct cvfs {
     uint64_t number;
 };
 
-/* ---- cvfs_request.c ------------------------------------------------------------------------------------------------ */
+/* ---- cvfs_request.c --------------------------------------------------------------------------------------------- */
 
 struct cvfs_request *cvfs_request_take(struct cvfs *fs); /* waits for a free slot; NULL: the mount is stopping */
 void cvfs_request_take_this(struct cvfs_request *r);     /* takes r, which must be idle, before any thread runs */
@@ -281,11 +281,11 @@ void cvfs_submit_or_view(struct cvfs_request *r, void (*then)(struct cvfs_reques
 /* As cvfs_submit(), but through client_submit_parent(). */
 void cvfs_submit_parent(struct cvfs_request *r, void (*then)(struct cvfs_request *r));
 
-/* ---- cvfs_caller.c ------------------------------------------------------------------------------------------------- */
+/* ---- cvfs_caller.c ---------------------------------------------------------------------------------------------- */
 
 void cvfs_fill_caller(struct cvfs_request *r);
 
-/* ---- cvfs_rows.c --------------------------------------------------------------------------------------------------- */
+/* ---- cvfs_rows.c ------------------------------------------------------------------------------------------------ */
 
 /* Records that r has opened this handle. Call it before the response, and for a file on the library's thread. */
 void cvfs_row_open(struct cvfs_request *r, uint64_t number, const struct cvfs_handle *h, uint32_t mode);
@@ -303,7 +303,7 @@ void cvfs_place_commit(struct cvfs *fs, uint64_t number, const struct cvfs_place
 /* Restores the positions of listings; call after all handles were restored. Errors: -ENOMEM. */
 int cvfs_places_restore(struct cvfs *fs);
 
-/* ---- cvfs_interrupt.c ---------------------------------------------------------------------------------------------- */
+/* ---- cvfs_interrupt.c ------------------------------------------------------------------------------------------- */
 
 /* Call when r->unique has been set: checks whether its interrupt came first. */
 void cvfs_interrupts_check(struct cvfs_request *r);
@@ -314,7 +314,7 @@ void cvfs_cancel_all(struct cvfs *fs);
 /* End the wait of this request (0: of any) for a file lock. False: there is none. */
 bool cvfs_locks_interrupt(struct cvfs *fs, uint64_t unique);
 
-/* ---- cvfs_waiter.c ------------------------------------------------------------------------------------------------- */
+/* ---- cvfs_waiter.c ---------------------------------------------------------------------------------------------- */
 
 /* Moves a request that will wait long out of its slot: returns a copy on the heap, with a row in the state file. The
  * caller ends r with cvfs_request_end(). NULL: no row or no memory. */
@@ -341,7 +341,7 @@ static inline uint64_t cvfs_node_of(struct cvfs *fs, uint64_t inode, bool shown)
     return inode == fs->root ? CVFS_ROOT_NODE : cvfs_node_id(&fs->nodes, inode, shown);
 }
 
-/* ---- cvfs_reply.c: each ends the request ------------------------------------------------------------------------------ */
+/* ---- cvfs_reply.c: each ends the request ------------------------------------------------------------------------ */
 
 /* Responds with one of our negative error codes, or for code 0 with a success without data. */
 void cvfs_reply_error(struct cvfs_request *r, int code);
@@ -366,7 +366,7 @@ void cvfs_fill_attr(struct cvfs *fs, const struct curvine_attr *attr, struct fus
 void cvfs_fill_entry(struct cvfs_request *r, struct curvine_text name, const struct curvine_attr *attr,
                      uint64_t requested_ns, uint32_t lease_ms, struct fuse_entry_out *out);
 
-/* ---- cvfs_activity.c ----------------------------------------------------------------------------------------------- */
+/* ---- cvfs_activity.c -------------------------------------------------------------------------------------------- */
 
 /* Notes that the inode was changed through this mount. */
 void cvfs_touch(struct cvfs *fs, uint64_t inode);

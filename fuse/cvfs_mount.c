@@ -178,7 +178,7 @@ int cvfs_mount_check(const struct cvfs_mount_options *o)
     return is_dead(o->point) || is_dying(o->point) ? 0 : check_point(o);
 }
 
-/* ---- mounting ------------------------------------------------------------------------------------------------------------ */
+/* ---- mounting --------------------------------------------------------------------------------------------------- */
 
 /* Appends a mount option's value with escapes, because libfuse splits at commas. */
 static int add_escaped(struct buf *b, const char *text)
@@ -258,7 +258,7 @@ int cvfs_mount_adopt(const char *point, int fd, int abort_fd, struct cvfs_mount 
 int cvfs_mount_new(const struct cvfs_mount_options *o, struct cvfs_mount **ret)
 {
     static const struct fuse_lowlevel_ops none; /* requests never reach libfuse */
-    struct buf options cleanup(buf_fini) = {0};
+    struct buf options cleanup(buf_fini) = {};
     struct cvfs_mount *m cleanup(cvfs_mount_free_p) = mount_new();
     int r = m ? mount_arguments(o, &options) : -ENOMEM;
     if (r < 0)

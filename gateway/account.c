@@ -76,7 +76,7 @@ uint32_t accounts_count(struct accounts *all)
 static int query_leader(struct accounts *all, struct curvine *cv)
 {
     const struct msg_workers m = {.digests = {(const char *)all->map_digests, sizeof(all->map_digests)}};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_workers_response a;
     int r = client_query(cv, MSG_workers, msg_workers_desc(), &m, REACH_MS, &body);
     if (r == 0 && msg_workers_response_decode(body.p, body.n, &a) == 0 && a.digests.n == m.digests.n)
@@ -276,7 +276,7 @@ void account_unref(struct account *a)
 
 const char *account_subtree(struct account *a, struct arena *arena)
 {
-    struct buf path cleanup(buf_fini) = {0};
+    struct buf path cleanup(buf_fini) = {};
     struct curvine *own = gateway_handle(a->gateway->accounts);
     return own && client_key_subtree(own, text_of(a->key.id), &path) == 0 ? arena_copy(arena, text_in(&path)) : "";
 }
@@ -295,10 +295,10 @@ bool account_has_ended(struct account *a, int r)
 bool account_upload_is_old(struct account *a, uint64_t date_ns)
 {
     const uint64_t due_ns = date_ns + a->gateway->options->upload_expiry_ms * NS_PER_MS;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_cluster_status_response status;
     return due_ns < clock_wall_ns() &&
-           client_query(a->cv, MSG_cluster_status, msg_cluster_status_desc(), &(struct msg_cluster_status){0}, 0,
+           client_query(a->cv, MSG_cluster_status, msg_cluster_status_desc(), &(struct msg_cluster_status){}, 0,
                         &body) >= 0 &&
            msg_cluster_status_response_decode(body.p, body.n, &status) == 0 && due_ns < status.wall_ns;
 }

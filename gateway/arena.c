@@ -111,7 +111,7 @@ char *arena_printf(struct arena *a, const char *format, ...)
 
 char *arena_encode(struct arena *a, const char *s, bool keep_slashes)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     must(url_encode(text_of(s), keep_slashes, &b));
     return arena_copy(a, text_in(&b));
 }

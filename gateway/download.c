@@ -99,5 +99,5 @@ void download_fini(struct download *d)
 {
     curvine_pieces_done(d->file, d->pin);
     files_close_p(&d->file);
-    *d = (struct download){0};
+    *d = (struct download){};
 }

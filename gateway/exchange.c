@@ -150,7 +150,7 @@ bool parse_date(const char *text, int64_t *ret_s)
 {
     static const char *const formats[] = {"%a, %d %b %Y %H:%M:%S", "%Y-%m-%dT%H:%M:%S"};
     for (size_t i = 0; text && i < array_size(formats); i++) {
-        struct tm tm = {0};
+        struct tm tm = {};
         if (strptime(text, formats[i], &tm)) {
             *ret_s = timegm(&tm);
             return true;

@@ -17,7 +17,7 @@ struct helpers {
 
 static void run_helper_job(struct thread_task *task)
 {
-    static const struct curvine_caller root = {0};
+    static const struct curvine_caller root = {};
     struct helper_job *job = container_of(task, struct helper_job, task);
     client_thread = (struct client_thread){.caller = &root, .give_up = &job->helpers->give_up};
     job->run(job);

@@ -156,7 +156,7 @@ void master_supervisor_stop(struct master_supervisor *k)
         master_stop(k->master);
 }
 
-/* ---- readiness and status ---------------------------------------------------------------------------------------- */
+/* ---- readiness and status --------------------------------------------------------------------------------------- */
 
 int master_supervisor_ready(struct master_supervisor *k, char *why, size_t why_size)
 {

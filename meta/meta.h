@@ -63,7 +63,7 @@ struct meta_base {
                 bool (*each)(void *arg, struct text key, struct text value), void *arg);
 };
 
-/* --- creating and freeing ----------------------------------------------------------------------------------------- */
+/* --- creating and freeing ---------------------------------------------------------------------------------------- */
 
 struct meta_options {
     uint64_t memory_bytes; /* the memory budget of the tree; 0: 1 GiB; at most 32 GiB */
@@ -767,7 +767,7 @@ struct meta_lease_lock {
 };
 void meta_on_leases(struct meta *m, const struct meta_lease_lock *lock);
 
-/* --- following and replay ----------------------------------------------------------------------------------------- */
+/* --- following and replay ---------------------------------------------------------------------------------------- */
 
 /* Apply another leader's committed batch. None of our batches may be in flight. It copies the payload, and reports no
  * effects. [W] Errors: -CV_BAD_FORMAT, -CV_FORMAT_TOO_NEW: nothing was applied, stop the node; -ENOMEM. */
@@ -804,7 +804,7 @@ uint64_t meta_delta_applied(const struct meta_delta *d); /* log index the rows l
 void meta_delta_written(struct meta *m, struct meta_delta *d);
 struct meta_delta *meta_delta_free(struct meta_delta *d);
 
-/* --- attachments and workers -------------------------------------------------------------------------------------- */
+/* --- attachments and workers ------------------------------------------------------------------------------------- */
 
 /* Every node has the committed attachments and workers in memory. A row's strings are valid while the lock is held. The
  * versions count committed changes since this node started. [R] */
@@ -823,7 +823,7 @@ uint64_t meta_workers_version(const struct meta *m);
 /* Returns the worker's enum worker_duty, including uncommitted changes; WORKER_SERVING if the worker is unknown. [R] */
 uint8_t meta_worker_duty(const struct meta *m, uint64_t worker);
 
-/* --- state and figures -------------------------------------------------------------------------------------------- */
+/* --- state and figures ------------------------------------------------------------------------------------------- */
 
 struct meta_stats {
     struct meta_state state;   /* the applied index, the digest and the totals */

@@ -562,7 +562,7 @@ static inline bool is_privileged(const struct meta_caller *c)
 int may_delete(const struct meta_caller *c, const struct meta_inode *parent, const struct meta_inode *victim,
                bool is_dir);
 
-/* --- small helpers of the operations ------------------------------------------------------------------------------ */
+/* --- small helpers of the operations ----------------------------------------------------------------------------- */
 
 static inline struct text key_of(const uint8_t *key, uint32_t n)
 {
@@ -575,7 +575,7 @@ static inline uint32_t lease_ms(const struct run *u)
     return u->m->options.lease_ms - u->lease_reduction_ms;
 }
 
-/* --- origins (meta_origin.c) -------------------------------------------------------------------------------------- */
+/* --- origins (meta_origin.c) ------------------------------------------------------------------------------------- */
 #define META_ORIGIN_KEY_MAX 4097
 /* The key of the inode's object within its attachment. Errors: -ENOENT the attachment is gone; -ENODATA the inode is
  * not from the store; -ENAMETOOLONG. */
@@ -595,7 +595,7 @@ int origin_pin(struct run *u, struct meta_inode *i, char key[META_ORIGIN_KEY_MAX
 /* Is `ancestor` on the way from `below` (included) up to the root? 1 or 0. */
 int is_above(struct run *u, uint64_t ancestor, const struct meta_inode *below);
 
-/* --- attachments (meta_attachment.c) ------------------------------------------------------------------------------ */
+/* --- attachments (meta_attachment.c) ----------------------------------------------------------------------------- */
 
 /* Does the attachment refuse changes of content and names? A removed attachment does, while its tree is purged. */
 static inline bool read_only(const struct run *u, uint32_t attachment)
@@ -644,7 +644,7 @@ uint32_t mode_after_write(const struct meta_caller *c, const struct meta_inode *
 int read_capability(struct run *u, const struct meta_inode *i);
 void put_no_capability(struct run *u, struct meta_inode *i);
 
-/* --- content ------------------------------------------------------------------------------------------------------ */
+/* --- content ----------------------------------------------------------------------------------------------------- */
 
 #define FILE_BYTES_MAX ((1ull << 63) - 1)
 #define EXTENTS_OPEN   64u   /* extents in the response of an open */

@@ -129,7 +129,7 @@ bool meta_path_only_directory(const struct meta *m, struct meta_inode *dir)
 {
     const bool may_lead_on = dir->entries == dir->nlink - 2ull && dir->entries <= FREE_NAMES;
     const struct node *top = may_lead_on ? tree_node(&m->tree, dir->id) : NULL;
-    struct meta_inode i, only = {0};
+    struct meta_inode i, only = {};
     if (!top || top->object.kind != TREE_DIRECTORY)
         return false;
     for (const struct name *n = tree_first(&m->tree, top); n; n = tree_next(&m->tree, n)) {

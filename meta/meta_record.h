@@ -19,11 +19,11 @@ bool meta_record_newest(const struct meta *m, enum record_kind kind, struct text
 
 /* The first record whose key follows `after`. [R] To walk a kind:
  *
- *      for (struct rec_record r = {0}; meta_record_next(m, RECORD_MUTE, r.key, &r);)
+ *      for (struct rec_record r = {}; meta_record_next(m, RECORD_MUTE, r.key, &r);)
  */
 bool meta_record_next(const struct meta *m, enum record_kind kind, struct text after, struct rec_record *ret);
 
-/* --- inside the core ---------------------------------------------------------------------------------------------- */
+/* --- inside the core --------------------------------------------------------------------------------------------- */
 
 /* The records of one kind, sorted by key. All zero is an empty set. */
 struct record_set {

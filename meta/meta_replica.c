@@ -28,12 +28,12 @@ void meta_on_replicas(struct meta *m, const struct meta_replicas *r)
     m->replicas = *r;
 }
 
-/* --- numbers of replicas ------------------------------------------------------------------------------------------ */
+/* --- numbers of replicas ----------------------------------------------------------------------------------------- */
 
 static struct attachment_replicas params_of(const struct meta *m, const struct meta_inode *i)
 {
     const struct registry_row *k = i->attachment ? registry_find(&m->attachments, i->attachment) : NULL;
-    return k ? k->replicas : (struct attachment_replicas){0};
+    return k ? k->replicas : (struct attachment_replicas){};
 }
 
 uint32_t replicas_wanted(const struct meta *m, const struct meta_inode *i)
@@ -71,7 +71,7 @@ bool replica_counts(const struct meta *m, uint64_t worker)
     return state & META_WORKER_IN && state & META_WORKER_UP;
 }
 
-/* --- lists of workers --------------------------------------------------------------------------------------------- */
+/* --- lists of workers -------------------------------------------------------------------------------------------- */
 
 bool workers_have(const uint64_t *workers, uint32_t count, uint64_t worker)
 {
@@ -106,7 +106,7 @@ uint32_t workers_unpack(struct text packed, uint64_t ret[META_REPLICAS_MAX])
     return n;
 }
 
-/* --- extent rows -------------------------------------------------------------------------------------------------- */
+/* --- extent rows ------------------------------------------------------------------------------------------------- */
 
 /* The replicas of a row from an earlier feature level, or from before a restore, count as possibly different, because
  * their history is unknown. */
@@ -170,14 +170,14 @@ bool extent_has_unreported_writer(const struct meta *m, uint64_t inode, const st
     return may_be_open_unreported(m, inode) && (!row->writer || (s && !s->reported));
 }
 
-/* --- repair ------------------------------------------------------------------------------------------------------- */
+/* --- repair ------------------------------------------------------------------------------------------------------ */
 
 /* A worker that is out of service stays in the row until another one replaces it: it may come back with all it had. */
 bool extent_needs_repair(const struct meta *m, const struct meta_inode *i, const struct meta_extent *row,
                          uint64_t leaving, struct repair_need *ret)
 {
     uint32_t possible = replicas_possible(m, i), in = 0;
-    *ret = (struct repair_need){0};
+    *ret = (struct repair_need){};
     for (uint32_t k = 0; k < row->replica_count; k++) {
         unsigned state = replica_state(m, row->replicas[k]) | (row->replicas[k] == leaving ? META_WORKER_DRAINS : 0);
         bool stays = state & META_WORKER_IN && !(state & META_WORKER_DRAINS);

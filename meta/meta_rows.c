@@ -23,7 +23,7 @@ uint32_t row_hash(enum meta_table table, struct text key)
     return (uint32_t)hash_bytes(table, key.p, key.n);
 }
 
-/* --- table -------------------------------------------------------------------------------------------------------- */
+/* --- table ------------------------------------------------------------------------------------------------------- */
 
 int row_table_init(struct row_table *t, uint32_t buckets)
 {
@@ -35,7 +35,7 @@ int row_table_init(struct row_table *t, uint32_t buckets)
 void row_table_fini(struct row_table *t)
 {
     free(t->buckets);
-    *t = (struct row_table){0};
+    *t = (struct row_table){};
 }
 
 struct row *row_table_find(const struct row_table *t, enum meta_table table, struct text key, uint32_t hash)
@@ -71,7 +71,7 @@ void row_table_replace(struct row_table *t, struct row *r, struct row *by)
     }
 }
 
-/* --- order: a B+ tree of row pointers that only grows ------------------------------------------------------------- */
+/* --- order: a B+ tree of row pointers that only grows ------------------------------------------------------------ */
 
 #define FANOUT 32
 
@@ -138,7 +138,7 @@ void order_fini(struct order *o)
         o->chunks = c->next;
         free(c);
     }
-    *o = (struct order){0};
+    *o = (struct order){};
 }
 
 /* How many rows of the node are smaller than the key. */
@@ -280,7 +280,7 @@ void order_next(struct order_cursor *c)
     skip_empty(c);
 }
 
-/* --- delta -------------------------------------------------------------------------------------------------------- */
+/* --- delta ------------------------------------------------------------------------------------------------------- */
 
 void meta_payload_ref(struct meta_payload *p)
 {
@@ -355,7 +355,7 @@ struct meta_delta *meta_delta_free(struct meta_delta *d)
     return NULL;
 }
 
-/* --- writing out -------------------------------------------------------------------------------------------------- */
+/* --- writing out ------------------------------------------------------------------------------------------------- */
 
 /*
  * A row of a table that scans do not read, so the delta's B+ tree lacks it. Its key is short, so sorting compares a

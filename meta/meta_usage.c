@@ -67,7 +67,7 @@ struct quota *quota_on(const struct meta *m, const struct meta_inode *dir)
 static struct meta_quota_row decoded(const struct row *r)
 {
     struct meta_quota_row row;
-    return !r->deleted && meta_quota_decode(row_value(r), &row) == 0 ? row : (struct meta_quota_row){0};
+    return !r->deleted && meta_quota_decode(row_value(r), &row) == 0 ? row : (struct meta_quota_row){};
 }
 
 void quota_row_now(struct meta *m, const struct row *r, const struct row *top)
@@ -171,7 +171,7 @@ void quota_move(struct meta *m, struct quota *q, uint64_t parent)
 void quota_remove(struct meta *m, struct quota *q)
 {
     set_parent(m, q, 0);
-    q->now = (struct meta_quota_row){0};
+    q->now = (struct meta_quota_row){};
 }
 
 void quota_assign(struct meta *m, struct meta_inode *i, uint64_t quota)
@@ -194,7 +194,7 @@ struct meta_charge usage_charge(const struct meta_inode *i)
 {
     bool file = S_ISREG(i->mode);
     if (i->quota_flags & QUOTA_FREED)
-        return (struct meta_charge){0};
+        return (struct meta_charge){};
     return (struct meta_charge){
         .quota = i->quota,
         .bytes = usage_bytes(i),
@@ -236,7 +236,7 @@ static struct meta_charge current_charge(const struct meta *m, const struct meta
                                          (uint32_t)hash_u64(i->id));
     if (!r)
         return i->charged;
-    return r->deleted || meta_inode_decode(i->id, row_value(r), &last) < 0 ? (struct meta_charge){0}
+    return r->deleted || meta_inode_decode(i->id, row_value(r), &last) < 0 ? (struct meta_charge){}
                                                                            : usage_charge(&last);
 }
 
@@ -264,7 +264,7 @@ void usage_book(struct meta *m, struct meta_inode *i, bool removed)
     if (removed || !i->nlink)
         lose_name(m, i);
     i->quota = quota_id(quota_find(m, i->quota));
-    const struct meta_charge now = removed ? (struct meta_charge){0} : usage_charge(i);
+    const struct meta_charge now = removed ? (struct meta_charge){} : usage_charge(i);
     if (is_same(&before, &now))
         return;
     book(m, &before, -1);

@@ -96,7 +96,7 @@ struct raft_entry {
     uint8_t type;  /* enum raft_entry_type */
 };
 
-/* ---- Configurations: who belongs to the cluster (4.1) ------------------------------------------------------------- */
+/* ---- Configurations: who belongs to the cluster (4.1) ----------------------------------------------------------- */
 
 enum raft_member_role { RAFT_VOTER = 1, RAFT_LEARNER = 2 };
 
@@ -137,7 +137,7 @@ size_t raft_conf_encode(const struct raft_conf *conf, uint8_t out[RAFT_CONF_ENCO
  * configuration; -CV_FORMAT_TOO_NEW a later version's. */
 [[nodiscard]] int raft_conf_decode(const uint8_t *p, size_t n, struct raft_conf *ret);
 
-/* ---- Messages ------------------------------------------------------------------------------------------------------ */
+/* ---- Messages --------------------------------------------------------------------------------------------------- */
 
 enum raft_message_type {
 #define RAFT_MESSAGE(code, NAME, name, ...) RAFT_MSG_##NAME = code,
@@ -197,7 +197,7 @@ void raft_entry_header_encode(const struct raft_entry *e, uint8_t out[RAFT_ENTRY
  * decreasing terms, unknown entry type); -CV_UNKNOWN_MESSAGE. */
 [[nodiscard]] int raft_message_decode(const uint8_t *p, size_t n, struct raft_entry *entries, struct raft_message *ret);
 
-/* ---- Start ---------------------------------------------------------------------------------------------------------- */
+/* ---- Start ------------------------------------------------------------------------------------------------------ */
 
 /* A field that is 0 takes the default that its comment names. */
 struct raft_options {
@@ -251,7 +251,7 @@ struct raft_restart {
 int raft_new(const struct raft_options *options, const struct raft_restart *restart, struct raft **ret);
 struct raft *raft_free(struct raft *r);
 
-/* ---- Inputs --------------------------------------------------------------------------------------------------------- */
+/* ---- Inputs ----------------------------------------------------------------------------------------------------- */
 
 enum raft_input_type {
     RAFT_IN_TICK = 1, /* every 10 ms or so: elections, heartbeats, timeouts */
@@ -379,7 +379,7 @@ struct raft_input {
     };
 };
 
-/* ---- Outputs -------------------------------------------------------------------------------------------------------- */
+/* ---- Outputs ---------------------------------------------------------------------------------------------------- */
 
 enum raft_role { RAFT_FOLLOWER = 1, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 

@@ -92,7 +92,7 @@ struct reader {
 
 static uint64_t get_number(struct reader *in, size_t size)
 {
-    uint8_t bytes[8] = {0};
+    uint8_t bytes[8] = {};
     if ((size_t)(in->end - in->p) < size) {
         in->p = in->end;
         return 0;

@@ -211,7 +211,7 @@ static void attachment_unknown(void *arg)
 
 static struct volume_policy policy_of(const struct rec_attachment *a)
 {
-    struct attachment_replicas replicas = {0};
+    struct attachment_replicas replicas = {};
     rec_for_each (attachment_param, p, &a->params)
         (void)attachment_replicas_set(&replicas, p.name, p.value);
     return (struct volume_policy){a->attachment, a->mode == ATTACHMENT_SCRATCH, attachment_cache_of(&a->params),

@@ -407,7 +407,7 @@ static int page_work(void *arg)
 static void request_verdicts(struct worker_periodic *c)
 {
     struct msg_blocks_check q = {.worker = c->core->worker};
-    struct buf list = {0};
+    struct buf list = {};
     uint32_t n = 0;
     for (int i = 0; i < c->found; i++) {
         const struct block_info *b = &c->page[i];
@@ -437,7 +437,7 @@ static void on_offer_response(struct worker_call *call, int result, const struct
  * their content. Masters that were restored from a backup would otherwise discard those blocks. */
 static void offer_repaired(struct worker_periodic *c)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     uint32_t n = 0;
     for (int i = 0; i < c->found; i++) {
         const struct block_info *b = &c->page[i];

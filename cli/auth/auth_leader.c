@@ -22,7 +22,7 @@ int auth_leader_query(struct cli *cli, struct auth_leader *l)
     if (status != CLI_OK)
         return status;
     l->body.n = 0;
-    int r = client_query(l->cv, MSG_auth_status, msg_auth_status_desc(), &(struct msg_auth_status){0}, 0, &l->body);
+    int r = client_query(l->cv, MSG_auth_status, msg_auth_status_desc(), &(struct msg_auth_status){}, 0, &l->body);
     r = r ? r : msg_auth_status_response_decode(l->body.p, l->body.n, &l->status);
     return r < 0 ? cli_fail(cli, r, auth_hint(r), "ask the leader about keys") : CLI_OK;
 }

@@ -102,7 +102,7 @@ static int search_for_victims(struct cli *cli, struct auth_leader *l, struct clu
 {
     static const struct out_column columns[] = {
         {"program", OUT_TEXT}, {"host", OUT_TEXT}, {"pid", OUT_NUMBER}, {"why", OUT_TEXT}};
-    struct process_list process_list cleanup(process_list_fini) = {0};
+    struct process_list process_list cleanup(process_list_fini) = {};
     int status = auth_leader_query(cli, l);
     if (status != CLI_OK)
         return status;
@@ -122,7 +122,7 @@ static int search_for_victims(struct cli *cli, struct auth_leader *l, struct clu
  * new key, and a new leader has not met all processes yet. */
 static int find_victims(struct cli *cli, struct auth_leader *l, bool patient, struct victims *v)
 {
-    struct cluster_view view cleanup(cluster_view_fini) = {0};
+    struct cluster_view view cleanup(cluster_view_fini) = {};
     uint64_t until_ms = clock_ms() + cli_timeout_ms(cli, 2 * NOTICE_MS) / 2;
     bool complete = false;
     int status = cluster_view_open(cli, &view);
@@ -164,7 +164,7 @@ static bool is_any_reconnecting(const struct process_list *process_list)
 
 static int set_mode(struct cli *cli, struct curvine *cv, enum access_mode mode)
 {
-    struct process_list process_list cleanup(process_list_fini) = {0};
+    struct process_list process_list cleanup(process_list_fini) = {};
     const char value = (char)mode;
     const struct msg_record_put put = {
         .kind = RECORD_ACCESS, .key = TEXT(ACCESS_KEY), .value = {&value, 1}, .note = text_of(access_mode_name(mode))};
@@ -197,7 +197,7 @@ static bool has_secret(const struct rec_attachment *a)
 /* Encrypts the attachments' secrets that are still in plain text, by sending an update without changes for each. */
 static int encrypt_attachments(struct cli *cli, struct curvine *cv)
 {
-    struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {}, body cleanup(buf_fini) = {};
     struct msg_attachment_list_response all;
     int r = cli_attachment_list(cv, &list, &all), status = CLI_OK;
     if (r < 0)
@@ -246,8 +246,8 @@ static int refuse(struct cli *cli, enum access_mode now, struct victims *v)
 
 int cmd_auth_close(struct cli *cli, int argc, char **argv)
 {
-    struct auth_leader l cleanup(auth_leader_fini) = {0};
-    struct victims v cleanup(victims_fini) = {0};
+    struct auth_leader l cleanup(auth_leader_fini) = {};
+    struct victims v cleanup(victims_fini) = {};
     const struct flag *tls = cli_flag(cli, "tls no-tls");
     enum access_mode mode = !tls ? ACCESS_UNSET : flag_is(tls, "tls") ? ACCESS_TLS : ACCESS_CLOSED;
     const bool dry_run = cli_flag(cli, "dry-run"), force = cli_flag(cli, "force");
@@ -273,7 +273,7 @@ int cmd_auth_close(struct cli *cli, int argc, char **argv)
 
 int cmd_auth_open(struct cli *cli, int argc, char **argv)
 {
-    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    struct auth_leader l cleanup(auth_leader_fini) = {};
     int status = auth_leader_query(cli, &l);
     if (status == CLI_OK)
         status = set_mode(cli, l.cv, ACCESS_OPEN);

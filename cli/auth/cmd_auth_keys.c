@@ -119,7 +119,7 @@ static int find(struct cli *cli, struct auth_leader *l, struct text name, struct
 static int issue_key(struct cli *cli, const struct auth_leader *l, struct rec_key *k, char id[AUTH_ID_SIZE + 1],
                      uint64_t if_revision)
 {
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     char holder[HOLDER_TEXT_SIZE], note[1024];
     bool adds = if_revision == RECORD_ABSENT;
     if (l->status.issuer.n != AUTH_ISSUER_SIZE)
@@ -155,7 +155,7 @@ static int issue_key(struct cli *cli, const struct auth_leader *l, struct rec_ke
 
 static void add_ranges(struct out *o, struct text map, enum id_kind kind)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     if (id_map_format(map, kind, &text) < 0 || !text.n)
         out_text(o, NULL);
     else
@@ -270,7 +270,7 @@ static int find_subtree(struct cli *cli, struct curvine *cv, struct order *o)
 
 static int find_last_job(struct cli *cli, struct curvine *cv, uint64_t *ret)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     for (struct msg_job_list_response page = {.more = 1}; page.more;) {
         int r = cli_query(cv, MSG_job_list, &(struct msg_job_list){.head = cli_head(), .after = *ret}, &body, &page);
         if (r < 0)
@@ -298,9 +298,9 @@ static int settle_users(struct cli *cli, struct order *o)
 
 int cmd_auth_add(struct cli *cli, int argc, char **argv)
 {
-    struct buf id_map cleanup(buf_fini) = {0};
+    struct buf id_map cleanup(buf_fini) = {};
     struct order o = {.key = {.role = AUTH_READ_WRITE, .uid = NOBODY, .gid = NOBODY}, .id_map = &id_map};
-    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    struct auth_leader l cleanup(auth_leader_fini) = {};
     char id[AUTH_ID_SIZE + 1];
     int status = read_rights(cli, &o) ?: read_order(cli, argc, argv, &o) ?: settle_users(cli, &o);
     if (status != CLI_OK)
@@ -321,8 +321,8 @@ int cmd_auth_add(struct cli *cli, int argc, char **argv)
 
 int cmd_auth_show(struct cli *cli, int argc, char **argv)
 {
-    struct auth_leader l cleanup(auth_leader_fini) = {0};
-    struct buf body cleanup(buf_fini) = {0};
+    struct auth_leader l cleanup(auth_leader_fini) = {};
+    struct buf body cleanup(buf_fini) = {};
     struct order o = {.file = NULL};
     uint64_t revision;
     int status = read_order(cli, argc, argv, &o) ?: check_file(cli, o.file);
@@ -333,8 +333,8 @@ int cmd_auth_show(struct cli *cli, int argc, char **argv)
 
 int cmd_auth_rotate(struct cli *cli, int argc, char **argv)
 {
-    struct auth_leader l cleanup(auth_leader_fini) = {0};
-    struct buf body cleanup(buf_fini) = {0};
+    struct auth_leader l cleanup(auth_leader_fini) = {};
+    struct buf body cleanup(buf_fini) = {};
     struct order o = {.overlap_ms = cli_number(cli, "overlap", DAY_MS)};
     struct rec_key *k = &o.key;
     char id[AUTH_ID_SIZE + 1];
@@ -380,7 +380,7 @@ static bool is_whole_hub(const struct rec_attachment *a)
 /* Chooses the attachment for which --hub makes a token, and writes its path. */
 static int choose_hub(struct cli *cli, struct curvine *cv, char out[AUTH_TOKEN_PATH_MAX + 1])
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     const char *named = cli_value(cli, "attachment");
     struct text path = TEXT(HUB_PATH);
@@ -419,9 +419,9 @@ static int choose_hub(struct cli *cli, struct curvine *cv, char out[AUTH_TOKEN_P
 int cmd_auth_token(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {{"name", OUT_TEXT}, {"expires", OUT_TIME}, {"token", OUT_TEXT}};
-    struct auth_leader l cleanup(auth_leader_fini) = {0};
+    struct auth_leader l cleanup(auth_leader_fini) = {};
     struct auth_key secret cleanup(auth_key_wipe);
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct order o = {
         .expires_ms = 30 * DAY_MS, .gateway = cli_value(cli, "gateway") ?: "127.0.0.1", .tls = cli_flag(cli, "tls")};
     char service[AUTH_TOKEN_SERVICE_MAX + 1], token[AUTH_TOKEN_TEXT], hub[AUTH_TOKEN_PATH_MAX + 1];
@@ -460,8 +460,8 @@ int cmd_auth_token(struct cli *cli, int argc, char **argv)
 
 int cmd_auth_revoke(struct cli *cli, int argc, char **argv)
 {
-    struct auth_leader l cleanup(auth_leader_fini) = {0};
-    struct buf body cleanup(buf_fini) = {0};
+    struct auth_leader l cleanup(auth_leader_fini) = {};
+    struct buf body cleanup(buf_fini) = {};
     struct order o = {.file = NULL};
     char holder[HOLDER_TEXT_SIZE], note[AUTH_NAME_MAX + 16];
     uint64_t revision = 0;
@@ -483,9 +483,9 @@ static int by_name(const void *a, const void *b)
 int cmd_auth_list(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {KEY_COLUMNS};
-    struct auth_leader l cleanup(auth_leader_fini) = {0};
-    struct buf body cleanup(buf_fini) = {0};
-    struct wire_list records = {0};
+    struct auth_leader l cleanup(auth_leader_fini) = {};
+    struct buf body cleanup(buf_fini) = {};
+    struct wire_list records = {};
     uint32_t count = 0;
     int status = auth_leader_query(cli, &l);
     if (status != CLI_OK)

@@ -38,11 +38,11 @@ int backup_facts_read(const char *dir, struct backup_facts *ret)
 
 int backup_facts_query(struct curvine *cv, struct backup_facts *ret)
 {
-    struct buf body cleanup(buf_fini) = {0};
-    struct msg_cluster_status_response status = {0};
-    struct wire_list records = {0};
+    struct buf body cleanup(buf_fini) = {};
+    struct msg_cluster_status_response status = {};
+    struct wire_list records = {};
     struct rec_key k;
-    int r = cli_query(cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &body, &status)
+    int r = cli_query(cv, MSG_cluster_status, &(struct msg_cluster_status){}, &body, &status)
                 ?: cli_record_list(cv, RECORD_KEY, &body, &records);
     if (r < 0)
         return r;

@@ -38,7 +38,7 @@ static int add_row(void *arg, struct text name, bool whole)
 
 static void read_manifest(struct backup_place *place, struct row *row)
 {
-    struct manifest m cleanup(manifest_fini) = {0};
+    struct manifest m cleanup(manifest_fini) = {};
     row->error = row->whole ? backup_place_manifest(place, row->name, &m) : -ENOENT;
     row->cluster = m.cluster;
     row->made_ns = m.created_ns;
@@ -75,7 +75,7 @@ int backup_list(struct cli *cli, struct backup_place *place)
                                                 {"cluster", OUT_TEXT, .wide = true},
                                                 {"entry", OUT_NUMBER, .wide = true},
                                                 {"error", OUT_TEXT, .wide = true}};
-    struct buf rows cleanup(buf_fini) = {0};
+    struct buf rows cleanup(buf_fini) = {};
     int r = backup_place_each(place, add_row, &rows);
     if (r < 0)
         return backup_place_fail(cli, place, r, "list the backups in");

@@ -35,7 +35,7 @@ bool backup_place_is_store(const struct backup_place *p)
 
 static int read_params(struct cli *cli, struct backup_place *p)
 {
-    struct attachment_params all cleanup(attachment_params_fini) = {0};
+    struct attachment_params all cleanup(attachment_params_fini) = {};
     char scheme[16], why[600] = "out of memory";
     int r = attachment_uri_check(p->where, scheme, sizeof(scheme), why, sizeof(why));
     r = r ?: attachment_params_of_flags(&all, cli, scheme, "param param-file", why, sizeof(why));
@@ -64,7 +64,7 @@ int backup_place_read(struct cli *cli, struct backup_place *p, const char *argum
 
 int backup_place_of_schedule(struct cli *cli, struct curvine *cv, struct backup_place *p, uint64_t *ret_revision)
 {
-    struct rec_backup_plan plan = {0};
+    struct rec_backup_plan plan = {};
     if (cli_flag(cli, "param param-file"))
         return cli_usage(cli, "parameters belong to a URI");
     int r = backup_plan_get(cv, &p->texts, &plan, ret_revision);
@@ -100,7 +100,7 @@ char *backup_place_path(const struct backup_place *p, const char *name, char out
  * from, so the process that makes the backup supplies its own source. */
 static int add_host_settings(const struct backup_place *p, struct buf *texts, struct wire_list *ret)
 {
-    struct attachment_params given cleanup(attachment_params_fini) = {0};
+    struct attachment_params given cleanup(attachment_params_fini) = {};
     struct ufs_param params[ATTACHMENT_PARAMS_MAX];
     struct host_settings host;
     char name[64], value[512]; /* host_settings_find() tolerates truncated values */
@@ -123,7 +123,7 @@ static int add_host_settings(const struct backup_place *p, struct buf *texts, st
 
 static int open_store(struct backup_place *p)
 {
-    struct buf texts cleanup(auth_buf_wipe) = {0};
+    struct buf texts cleanup(auth_buf_wipe) = {};
     struct rec_job_end end = {text_of(p->where)};
     if (p->store.to.ufs)
         return 0;
@@ -202,7 +202,7 @@ int backup_place_list(struct backup_place *p, struct backup_series *ret)
     if (r < 0)
         return r;
     for (uint32_t i = 0; i < ret->count; i++) {
-        struct manifest m cleanup(manifest_fini) = {0};
+        struct manifest m cleanup(manifest_fini) = {};
         struct backup_entry *e = &ret->all[i];
         if (e->whole && backup_place_manifest(p, e->name, &m) == 0) {
             e->incarnation = max(m.incarnation, 1u);
@@ -227,7 +227,7 @@ static int delete_object(struct backup_place *p, const char *key)
 /* The manifest is removed first, so that the leftovers of a crash do not look complete. */
 int backup_place_remove(struct backup_place *p, const char *name)
 {
-    struct buf keys cleanup(buf_fini) = {0};
+    struct buf keys cleanup(buf_fini) = {};
     char dir[BACKUP_PATH_SIZE], manifest[BACKUP_PATH_SIZE];
     assert(backup_is_name(text_of(name)));
     if (!backup_place_is_store(p)) {
@@ -286,7 +286,7 @@ int backup_place_manifest(struct backup_place *p, const char *name, struct manif
 
 int backup_place_fetch(struct backup_place *p, const char *name, char out[BACKUP_PATH_SIZE])
 {
-    struct manifest m cleanup(manifest_fini) = {0};
+    struct manifest m cleanup(manifest_fini) = {};
     backup_place_path(p, name, out);
     if (!backup_place_is_store(p))
         return 0;

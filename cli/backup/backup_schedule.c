@@ -27,7 +27,7 @@ static void schedule_status_fini(struct schedule_status *s)
 static int query_schedule_status(struct curvine *cv, struct schedule_status *s)
 {
     *s = (struct schedule_status){s->body};
-    int r = cli_query(cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &s->body, &s->status);
+    int r = cli_query(cv, MSG_cluster_status, &(struct msg_cluster_status){}, &s->body, &s->status);
     rec_for_each (node_info, n, &s->status.nodes)
         if (text_equal(n.role, TEXT("backup")))
             s->backup = n;
@@ -44,8 +44,8 @@ static int print(struct cli *cli, struct curvine *cv, const struct schedule_stat
     static const struct out_column columns[] = {
         {"destination", OUT_TEXT}, {"every", OUT_DURATION}, {"keep", OUT_NUMBER},    {"last_good", OUT_TIME},
         {"problem", OUT_TEXT},     {"endpoint", OUT_TEXT},  {"last_drill", OUT_TIME}};
-    struct buf body cleanup(buf_fini) = {0};
-    struct rec_backup_plan plan = {0};
+    struct buf body cleanup(buf_fini) = {};
+    struct rec_backup_plan plan = {};
     int r = backup_plan_get(cv, &body, &plan, NULL);
     if (r < 0 && r != -ENOENT)
         return cli_fail(cli, r, NULL, "read the schedule");
@@ -64,7 +64,7 @@ static int print(struct cli *cli, struct curvine *cv, const struct schedule_stat
 int backup_schedule_show(struct cli *cli)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct schedule_status s cleanup(schedule_status_fini) = {0};
+    struct schedule_status s cleanup(schedule_status_fini) = {};
     int status = cli_connect(cli, &cv), r = status == CLI_OK ? query_schedule_status(cv, &s) : 0;
     return status ?: r < 0 ? cli_fail(cli, r, NULL, "ask the leader") : print(cli, cv, &s);
 }
@@ -73,7 +73,7 @@ int backup_schedule_show(struct cli *cli)
  * again. */
 static int await_first(struct curvine *cv, uint64_t revision, struct schedule_status *s)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct rec_backup_plan plan;
     int r = 0;
     while (r == 0 && (s->backup.node < revision || text_equal(s->backup.state, TEXT("running")))) {
@@ -86,7 +86,7 @@ static int await_first(struct curvine *cv, uint64_t revision, struct schedule_st
 int backup_schedule_set(struct cli *cli, const struct backup_place *place, uint64_t every_ms, uint32_t keep)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct schedule_status s cleanup(schedule_status_fini) = {0};
+    struct schedule_status s cleanup(schedule_status_fini) = {};
     uint64_t revision = 0;
     if (every_ms && !backup_place_is_store(place) && *place->where != '/')
         return cli_usage(cli, "give an absolute path: the leader writes there on its own host");

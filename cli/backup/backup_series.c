@@ -35,7 +35,7 @@ void backup_name(struct uuid cluster, uint64_t made_ns, char out[BACKUP_NAME_SIZ
 
 static bool parse(struct text name, struct backup_entry *ret)
 {
-    struct tm tm = {0};
+    struct tm tm = {};
     if (name.n != BACKUP_NAME_SIZE - 1 || memcmp(name.p, "curvine-", strlen("curvine-")) != 0 ||
         name.p[name.n - 1] != 'Z')
         return false;

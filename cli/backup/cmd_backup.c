@@ -44,7 +44,7 @@ static struct out *describe(const char *dir, const struct manifest *m, const cha
     return o;
 }
 
-/* ---- backup -------------------------------------------------------------------------------------------------------------- */
+/* ---- backup ----------------------------------------------------------------------------------------------------- */
 
 /* A checkpoint that a master on this host made for us. */
 struct checkpoint {
@@ -66,7 +66,7 @@ static int send_to_journal(struct checkpoint *c, const char *command, struct buf
 
 static void checkpoint_end(struct checkpoint *c)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     if (c->directory[0])
         (void)send_to_journal(c, "backup-end", &text);
     cluster_view_fini(&c->view);
@@ -75,7 +75,7 @@ static void checkpoint_end(struct checkpoint *c)
 /* Requests the checkpoint from one master. A failure also appends its reason to `why`. */
 static int try_master(struct checkpoint *c, uint32_t master, struct buf *why)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     c->master = master;
     int r = send_to_journal(c, "backup", &text);
     for (uint64_t until_ms = clock_ms() + CATCH_UP_MS; r == -EAGAIN && clock_ms() < until_ms;) {
@@ -120,7 +120,7 @@ static int find_master(struct checkpoint *c, struct buf *why)
  * write grants. */
 static void renew_grants(struct cli *cli, struct cluster_view *view)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     if (cluster_view_poll(cli, MASTERS_ABSENT_MS, view) != CLI_OK)
         return;
     int r = cluster_view_query(view, MSG_grants_renew, &(struct msg_grants_renew){cli_head()}, &body);
@@ -170,7 +170,7 @@ static int copy(struct cli *cli, const char *from, struct backup_place *place, c
 
 static int prune_series(struct backup_place *place, const char *newest)
 {
-    struct backup_series s cleanup(backup_series_fini) = {0};
+    struct backup_series s cleanup(backup_series_fini) = {};
     int r = backup_place_is_store(place) ? 0 : file_sync_dir(place->where);
     r = r ?: backup_place_list(place, &s);
     backup_series_thin(&s, newest, place->keep, place->every_ms);
@@ -185,7 +185,7 @@ static int back_up(struct cli *cli, struct backup_place *place, bool dry_run)
     const bool scheduled = place->keep;
     struct checkpoint c cleanup(checkpoint_end) = {.id = scheduled ? SCHEDULED_ID : random_u64() | 1};
     struct manifest m cleanup(manifest_fini) = {.id = 0};
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     char name[BACKUP_NAME_SIZE] = "", to[BACKUP_PATH_SIZE];
     int r = scheduled ? 0 : backup_place_check_empty(place);
     if (r < 0)
@@ -232,7 +232,7 @@ static int read_schedule(struct cli *cli, struct backup_place *place)
 
 int cmd_backup(struct cli *cli, int argc, char **argv)
 {
-    struct backup_place place cleanup(backup_place_fini) = {0};
+    struct backup_place place cleanup(backup_place_fini) = {};
     const struct flag *mode = cli_flag(cli, "every list scheduled status");
     const bool dry_run = cli_flag(cli, "dry-run"), lists = flag_is(mode, "list");
     uint64_t every_ms = 0, keep = cli_number(cli, "keep", 0);

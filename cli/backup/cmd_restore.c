@@ -60,7 +60,7 @@ static uint32_t known_incarnation(const struct config *config, const struct mani
  * of the keys. */
 static int search_for_survivors(struct restore *x)
 {
-    struct cluster_view view cleanup(cluster_view_fini) = {0};
+    struct cluster_view view cleanup(cluster_view_fini) = {};
     struct curvine *cv cleanup(curvine_closep) = NULL;
     int status = cluster_view_glance(x->cli, &view);
     for (const struct master_says *s = view.list; status == CLI_OK && s < view.list + view.count; s++) {
@@ -161,7 +161,7 @@ static int choose_identity(struct restore *x)
     const struct manifest *m = &x->manifest;
     struct identity *id = &x->id;
     const struct config *config;
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     if (cli_config(cli, &config) < 0)
         return CLI_USAGE;
     id->cluster = uuid_new();

@@ -114,7 +114,7 @@ static int refuse_mixed(const struct restore *x, const struct backup_series *ser
  * the newest backup. */
 int restore_find(struct restore *x)
 {
-    struct backup_series series cleanup(backup_series_fini) = {0};
+    struct backup_series series cleanup(backup_series_fini) = {};
     char *slash = strrchr(x->place.where, '/'), *last = slash ? slash + 1 : x->place.where;
     const char *newest = "";
     if (backup_is_name(text_of(last))) {
@@ -155,7 +155,7 @@ int restore_read(struct restore *x)
 
 int restore_check_cluster_keys(const struct restore *x, const struct config *config)
 {
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     char file[PATH_MAX];
     if (auth_cluster_key_path(config, cli_config_path(x->cli), file, sizeof(file)) < 0 ||
         !backup_facts_lack_keys(&x->facts, file, &why))

@@ -31,12 +31,12 @@ static void schedule_fini(struct schedule *s)
 
 static int query_schedule(struct restore *x, struct schedule *s)
 {
-    struct buf body cleanup(buf_fini) = {0};
-    struct msg_cluster_status_response a = {0};
+    struct buf body cleanup(buf_fini) = {};
+    struct msg_cluster_status_response a = {};
     int status = cli_connect(x->cli, &s->cv) ?: backup_place_of_schedule(x->cli, s->cv, &x->place, &s->revision);
     if (status != CLI_OK)
         return status;
-    int r = cli_query(s->cv, MSG_cluster_status, &(struct msg_cluster_status){0}, &body, &a);
+    int r = cli_query(s->cv, MSG_cluster_status, &(struct msg_cluster_status){}, &body, &a);
     if (r < 0 || a.cluster.n != UUID_SIZE)
         return cli_fail(x->cli, r ?: -CV_BAD_MESSAGE, NULL, "ask the leader");
     s->began_ns = a.wall_ns;
@@ -47,7 +47,7 @@ static int query_schedule(struct restore *x, struct schedule *s)
 
 static int record_success(struct cli *cli, const struct schedule *s)
 {
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     int r = rec_backup_made_encode(&(struct rec_backup_made){.began_ns = s->began_ns, .plan_revision = s->revision},
                                    &value);
     r = r
@@ -63,7 +63,7 @@ static int record_success(struct cli *cli, const struct schedule *s)
  * check is skipped, and the caller's next step reports the error. */
 static int make_space(struct restore *x)
 {
-    struct manifest m cleanup(manifest_fini) = {0};
+    struct manifest m cleanup(manifest_fini) = {};
     struct statvfs fs;
     int r = backup_scratch_init(&x->place.scratch);
     if (r < 0)
@@ -115,7 +115,7 @@ static struct out *describe(const struct restore *x, const char *backup, uint64_
 
 int restore_drill(struct restore *x, const char *argument)
 {
-    struct schedule s cleanup(schedule_fini) = {0};
+    struct schedule s cleanup(schedule_fini) = {};
     const uint64_t began_ms = clock_ms();
     const struct config *config;
     char backup[BACKUP_PATH_SIZE];

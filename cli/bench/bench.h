@@ -24,7 +24,7 @@
 #define BENCH_RANDOM_MS 3000 /* a random test ends after this time */
 #define BENCH_NAME_SIZE 64
 
-/* ---- targets: the file operations that tests call, on any thread. Relative names; results as in libcurvine ------- */
+/* ---- targets: the file operations that tests call, on any thread. Relative names; results as in libcurvine ------ */
 
 union bench_file {
     int fd;
@@ -61,7 +61,7 @@ struct bench_library {
 };
 void bench_library_init(struct bench_library *l, struct curvine *cv, uint64_t dir);
 
-/* ---- a benchmark ------------------------------------------------------------------------------------------------------ */
+/* ---- a benchmark ------------------------------------------------------------------------------------------------ */
 
 struct bench_options {
     uint64_t threads, files, runs, big_bytes, small_bytes, block_bytes;

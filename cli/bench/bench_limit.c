@@ -26,7 +26,7 @@ struct line {
 static struct line line_of(const char *dir, const char *name)
 {
     struct line line = {""};
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     char path[PATH_MAX];
     snprintf(path, sizeof(path), "%s/%s", dir, name);
     if (file_read_whole(path, 1 << 20, &b) == 0)
@@ -58,7 +58,7 @@ static void for_each(struct buf *all, const char *dir, const char *pattern,
                      void (*visit)(struct buf *all, const char *dir))
 {
     char path[PATH_MAX];
-    glob_t found = {0};
+    glob_t found = {};
     snprintf(path, sizeof(path), "%s/%s", dir, pattern);
     if (glob(path, GLOB_NOSORT, NULL, &found) == 0)
         for (size_t i = 0; i < found.gl_pathc; i++)

@@ -41,7 +41,7 @@ static int64_t network_read(struct bench_target *t, union bench_file f, void *p,
     const struct bench_network *n = container_of(t, struct bench_network, target);
     const struct placed_block *blocks = (const struct placed_block *)n->blocks.p;
     uint32_t block_bytes = blocks->block.block_bytes, within = (uint32_t)(offset % block_bytes);
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_block_read_response a;
     if (offset / block_bytes >= n->blocks.n / sizeof(*blocks))
         return 0;
@@ -54,8 +54,8 @@ static int64_t network_read(struct bench_target *t, union bench_file f, void *p,
 static int network_ping(struct bench_target *t, const char *name)
 {
     const struct bench_network *n = container_of(t, struct bench_network, target);
-    struct buf body cleanup(buf_fini) = {0};
-    return query_node(n, n->query_client, (const struct placed_block *)n->blocks.p, MSG_ping, &(struct msg_ping){0},
+    struct buf body cleanup(buf_fini) = {};
+    return query_node(n, n->query_client, (const struct placed_block *)n->blocks.p, MSG_ping, &(struct msg_ping){},
                       &body);
 }
 

@@ -92,7 +92,7 @@ static struct out *report(struct bench *b)
                                                  {"spread_percent", OUT_NUMBER, .wide = true},
                                                  {"limit", OUT_TEXT}};
     struct out *o = out_record(columns, array_size(columns)), *tests = out_table(of_tests, array_size(of_tests));
-    struct utsname host = {0};
+    struct utsname host = {};
     char machine[256];
     (void)uname(&host);
     snprintf(machine, sizeof(machine), "%s, %ld cores, Linux %s, cv " CV_VERSION, host.nodename,

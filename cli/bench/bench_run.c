@@ -138,7 +138,7 @@ static void add_up(struct runner *sum, const struct runner *x)
 static struct bench_limit limit_of(const struct runner *sum, const struct buf *before)
 {
     const uint64_t span_ns = sum->ended_ns - sum->began_ns;
-    struct buf after cleanup(buf_fini) = {0};
+    struct buf after cleanup(buf_fini) = {};
     if (span_ns < 100 * NS_PER_MS)
         return (struct bench_limit){""};
     bench_usage_read("", &after);
@@ -181,7 +181,7 @@ int bench_run(struct bench *b, const struct bench_test *test)
         r = runner_start(&runners[started], test, started, threads);
     }
     note_error(&race, r);
-    struct buf before cleanup(buf_fini) = {0};
+    struct buf before cleanup(buf_fini) = {};
     if (test->name)
         bench_usage_read("", &before);
     pthread_rwlock_unlock(&race.start_lock);

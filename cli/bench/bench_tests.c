@@ -65,7 +65,7 @@ static int read_at(struct bench_thread *t, uint64_t file, uint64_t offset)
     return 0;
 }
 
-/* ---- many files: empty ones, or small ones of test->bytes ----------------------------------------------------------- */
+/* ---- many files: empty ones, or small ones of test->bytes ------------------------------------------------------- */
 
 static int create_one(struct bench_thread *t, uint64_t i)
 {
@@ -120,7 +120,7 @@ const struct bench_steps bench_delete = {.step = delete_one};
 const struct bench_steps bench_remove = {.step = remove_one};
 const struct bench_steps bench_forget = {.step = forget_one};
 
-/* ---- big files ------------------------------------------------------------------------------------------------------ */
+/* ---- big files -------------------------------------------------------------------------------------------------- */
 
 static int begin_new(struct bench_thread *t)
 {

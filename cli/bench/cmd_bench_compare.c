@@ -35,7 +35,7 @@ static bool is_run(const json_t *run)
 
 static int load(struct cli *cli, const char *path, json_t **ret)
 {
-    struct buf bytes cleanup(buf_fini) = {0}, content cleanup(buf_fini) = {0};
+    struct buf bytes cleanup(buf_fini) = {}, content cleanup(buf_fini) = {};
     char why[128];
     uint32_t line;
     int r = file_read_whole(path, FILE_BYTES_MAX, &bytes);

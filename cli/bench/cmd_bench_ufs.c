@@ -53,7 +53,7 @@ static void check_cleanup(struct layers *l, int r, const char *what, const char 
     l->failed |= r < 0;
 }
 
-/* ---- tests ----------------------------------------------------------------------------------------------------------- */
+/* ---- tests ------------------------------------------------------------------------------------------------------ */
 
 static int read_all(struct layers *l, const char *test, struct bench_target *t, const char *name, uint64_t block)
 {
@@ -113,7 +113,7 @@ static int measure_cache(struct layers *l, const char *path)
 
 static int measure_network(struct layers *l, const char *path)
 {
-    struct bench_network n cleanup(bench_network_fini) = {0};
+    struct bench_network n cleanup(bench_network_fini) = {};
     uint64_t inode;
     int r = curvine_resolve(l->cv, path, 0, &inode, NULL);
     r = r < 0 ? r : bench_network_init(&n, l->cv, inode, l->store.timeout_ms);
@@ -132,12 +132,12 @@ static int measure_mounted(struct layers *l)
     return r < 0 ? r : read_pages(l, "mount random", &local.target, key, UINT64_MAX);
 }
 
-/* ---- setting up and taking down -------------------------------------------------------------------------------------- */
+/* ---- setting up and taking down --------------------------------------------------------------------------------- */
 
 /* Measures the layer of the mount. A host that cannot mount still gets the other layers. */
 static int measure_mount(struct layers *l)
 {
-    struct host_mounting m = {l->path, l->point, &(struct mount_options){0}};
+    struct host_mounting m = {l->path, l->point, &(struct mount_options){}};
     char point[PATH_MAX];
     int r = mkdir(l->point, 0700) < 0 ? -errno : 0;
     if (r < 0)
@@ -157,7 +157,7 @@ static int measure_mount(struct layers *l)
 
 static int detach(struct layers *l)
 {
-    struct buf body cleanup(buf_fini) = {0}, none cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {}, none cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     int r = cli_attachment_list(l->cv, &body, &list);
     if (r < 0)
@@ -220,7 +220,7 @@ static int measure(struct layers *l)
     return status == CLI_OK && l->failed ? CLI_FAILED : status;
 }
 
-/* ---- the command ----------------------------------------------------------------------------------------------------- */
+/* ---- the command ------------------------------------------------------------------------------------------------ */
 
 static int read_params(struct layers *l)
 {

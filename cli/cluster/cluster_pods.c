@@ -39,7 +39,7 @@ static void advise_master(struct cluster_survey *l, const struct release *r, str
 /* Returns the Kubernetes node of a worker. The chart names a worker's host after its node. */
 static struct text node_of(const struct wire_list *workers, const char *address)
 {
-    struct text node = {0};
+    struct text node = {};
     unsigned count = 0;
     rec_for_each (worker, w, workers)
         if (text_equal(w.address, text_of(address)) && ++count)
@@ -67,12 +67,12 @@ static void advise_worker(struct cluster_survey *l, const struct release *r, con
 
 void cluster_pods_advise(struct cluster_survey *l)
 {
-    struct buf body cleanup(buf_fini) = {0};
-    struct msg_workers_response map = {0};
+    struct buf body cleanup(buf_fini) = {};
+    struct msg_workers_response map = {};
     struct release r;
     if (!l->problem_count || !release_find(l->cli, &r) || !r.masters)
         return;
-    if (cluster_view_query(&l->view, MSG_workers, &(struct msg_workers){0}, &body) == 0)
+    if (cluster_view_query(&l->view, MSG_workers, &(struct msg_workers){}, &body) == 0)
         (void)msg_workers_response_decode(body.p, body.n, &map);
     for (struct cluster_problem *p = l->problems; p < l->problems + l->problem_count; p++) {
         if (!strstr(p->action, "systemctl") && p->code != HEALTH_MASTER_NOT_MEMBER)

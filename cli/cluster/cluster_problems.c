@@ -124,7 +124,7 @@ static void compare_versions(struct cluster_survey *l)
 {
     const struct cluster_view *v = &l->view;
     struct rec_node_info leader;
-    struct text other = {0};
+    struct text other = {};
     uint32_t level = UINT32_MAX;
     char detail[200];
     if (!master_self(v->leader, &leader))

@@ -94,7 +94,7 @@ static void found_down(struct cluster_survey *l, enum health_code code, const ch
         found(l, code, text_of(address), "start it on %s: systemctl start %s, and look at its log", address, program);
 }
 
-/* ---- rows ------------------------------------------------------------------------------------------------------------------- */
+/* ---- rows ------------------------------------------------------------------------------------------------------- */
 
 /* Adds one row. term and behind are UINT64_MAX if they are unknown or do not apply. */
 static void add_row(struct out *o, const struct rec_node_info *n, uint64_t term, uint64_t behind, bool well)
@@ -370,7 +370,7 @@ static bool has_expired(const struct cluster_survey *l, const struct master_says
 static void check_client_addresses(struct cluster_survey *l)
 {
     const struct raft_view *v = &l->view.voters;
-    const struct master_says *wrong[RAFT_VIEW_MEMBERS] = {0};
+    const struct master_says *wrong[RAFT_VIEW_MEMBERS] = {};
     struct rec_node_info self;
     bool any_right = false;
     for (uint32_t i = 0; v->count > 1 && i < l->view.count; i++) {
@@ -500,7 +500,7 @@ static void make_table(struct cluster_survey *l)
         found(l, HEALTH_OPEN_TO_NETWORK, TEXT(""), "cv auth close; if it is open on purpose: cv auth open");
 }
 
-/* ---- querying ---------------------------------------------------------------------------------------------------- */
+/* ---- querying --------------------------------------------------------------------------------------------------- */
 
 /* Returns whether the cluster's state is still incomplete: a new leader has not loaded its metadata yet, or a worker
  * has yet to report its data. */

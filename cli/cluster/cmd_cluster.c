@@ -104,8 +104,8 @@ static struct out *status_record(struct cluster_survey *l, const struct msg_clus
     out_number_if(o, space.known, space.capacity);
     out_number_if(o, space.known, space.used);
     out_number_if(o, space.known && !space.uncounted, space.unsaved);
-    volumes_out_space(o, space.known ? &l->view.leader->response.space : &(struct rec_space){0}, true);
-    struct rec_node_info backup = {0}, drill = {0};
+    volumes_out_space(o, space.known ? &l->view.leader->response.space : &(struct rec_space){}, true);
+    struct rec_node_info backup = {}, drill = {};
     (void)cluster_survey_find(l, "backup", 0, &backup);
     out_number_if(o, backup.started_ns, backup.started_ns);
     (void)cluster_survey_find(l, "drill", 0, &drill);

@@ -79,7 +79,7 @@ static int change(struct cli *cli, const bool wanted[HEALTH_CODES], uint64_t ms)
 
 int cmd_health_mute(struct cli *cli, int argc, char **argv)
 {
-    bool wanted[HEALTH_CODES] = {0};
+    bool wanted[HEALTH_CODES] = {};
     const uint64_t ms = cli_number(cli, "for", 0);
     if (argc == 0)
         return ms ? cli_usage(cli, "expected a code; those that are raised: cv health") : print_mutes(cli);

@@ -197,7 +197,7 @@ static int survey_cluster(struct cli *cli, struct upgrade *u)
     return check_processes(u);
 }
 
-/* ---- status -------------------------------------------------------------------------------------------------------------- */
+/* ---- status ----------------------------------------------------------------------------------------------------- */
 
 static struct out *members(const struct upgrade *u)
 {
@@ -255,7 +255,7 @@ static struct out *processes(const struct upgrade *u)
 
 static void add_hosts(struct out *o, json_t *hosts)
 {
-    struct buf shown cleanup(buf_fini) = {0};
+    struct buf shown cleanup(buf_fini) = {};
     json_t *list = json_array();
     for (void *i = json_object_iter(hosts); i; i = json_object_iter_next(hosts, i)) {
         (void)buf_printf(&shown, "%s%s", shown.n ? ", " : "", json_object_iter_key(i));
@@ -298,11 +298,11 @@ int cmd_upgrade_status(struct cli *cli, int argc, char **argv)
     return print(&u, "under way", action);
 }
 
-/* ---- finish -------------------------------------------------------------------------------------------------------------- */
+/* ---- finish ----------------------------------------------------------------------------------------------------- */
 
 static int raise_level(struct upgrade *u)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_upgrade m = {.head = cli_head(), .level = u->newest};
     struct msg_upgrade_response response;
     int r = client_query(u->cv, MSG_upgrade, msg_upgrade_desc(), &m, cli_timeout_ms(u->cli, FINISH_MS), &body);

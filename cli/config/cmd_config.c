@@ -67,8 +67,8 @@ static void add_key(struct out *o, struct option_ref ref)
 
 static void add_value(struct out *o, const struct config *c, struct option_ref ref)
 {
-    struct buf shown cleanup(buf_fini) = {0};
-    struct buf exact cleanup(buf_fini) = {0};
+    struct buf shown cleanup(buf_fini) = {};
+    struct buf exact cleanup(buf_fini) = {};
     const void *values = config_values(c, ref.section);
     int r = option_format(ref.option, values, &shown);
     if (r == 0)
@@ -81,7 +81,7 @@ static void add_value(struct out *o, const struct config *c, struct option_ref r
 
 static void add_default(struct out *o, struct option_ref ref)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     int r = option_format_default(ref.option, &b);
     add_text(o, r, &b);
 }
@@ -114,7 +114,7 @@ int cmd_config_check(struct cli *cli, int argc, char **argv)
     if (argc > 1)
         return cli_usage(cli, "takes one file at most");
     const char *path = argv[0] ? argv[0] : cli_config_path(cli);
-    struct buf problems cleanup(buf_fini) = {0}, notes cleanup(buf_fini) = {0};
+    struct buf problems cleanup(buf_fini) = {}, notes cleanup(buf_fini) = {};
     int r = config_problems(cli, path, &problems, &notes);
     if (r < 0)
         return cli_fail(cli, r, NULL, "configuration");
@@ -151,9 +151,9 @@ static bool any_is_dynamic(struct cli *cli, const struct selection *which)
 /* Fetches the settings that cv config set has stored. The list borrows from *body. */
 static struct wire_list read_settings(struct cli *cli, struct buf *body)
 {
-    struct cluster_view view cleanup(cluster_view_fini) = {0};
+    struct cluster_view view cleanup(cluster_view_fini) = {};
     struct msg_roster_response a;
-    struct rec_settings settings = {0};
+    struct rec_settings settings = {};
     (void)cluster_view_glance(cli, &view);
     int r = cluster_view_query(&view, MSG_roster, &(struct msg_roster){.skip = UINT32_MAX}, body);
     if (r == 0)
@@ -169,7 +169,7 @@ static struct wire_list read_settings(struct cli *cli, struct buf *body)
 static struct rec_setting setting_of(const struct wire_list *settings, struct option_ref ref)
 {
     char key[128], host[HOST_NAME_MAX + 1] = "";
-    struct rec_setting found = {0};
+    struct rec_setting found = {};
     snprintf(key, sizeof(key), "%s.%s", ref.section->name, ref.option->name);
     (void)gethostname(host, sizeof(host) - 1);
     rec_for_each (setting, s, settings)
@@ -209,8 +209,8 @@ int cmd_config_show(struct cli *cli, int argc, char **argv)
         return status;
     if (cli_config(cli, &c) < 0)
         return CLI_USAGE;
-    struct buf body cleanup(buf_fini) = {0};
-    const struct wire_list settings = any_is_dynamic(cli, &which) ? read_settings(cli, &body) : (struct wire_list){0};
+    struct buf body cleanup(buf_fini) = {};
+    const struct wire_list settings = any_is_dynamic(cli, &which) ? read_settings(cli, &body) : (struct wire_list){};
     struct out *o = out_table(columns, array_size(columns));
     for_each_option(cli, ref)
     {
@@ -271,7 +271,7 @@ int cmd_config_diff(struct cli *cli, int argc, char **argv)
 /* Explains for people: the named options in full, the keys of the named sections, or the list of sections. */
 static int explain_in_words(struct cli *cli, const struct selection *which)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     int r = 0;
     if (!which->words[0]) {
         for (uint32_t i = 0; r == 0 && cli->sections[i]; i++)
@@ -312,7 +312,7 @@ int cmd_config_explain(struct cli *cli, int argc, char **argv)
     {
         if (!selected(&which, ref))
             continue;
-        struct buf allowed cleanup(buf_fini) = {0};
+        struct buf allowed cleanup(buf_fini) = {};
         add_key(o, ref);
         out_text(o, option_type_name(ref.option->type));
         add_default(o, ref);
@@ -331,7 +331,7 @@ int cmd_config_sample(struct cli *cli, int argc, char **argv)
         write = flag_is(form, "man") ? options_man_page : options_markdown;
     if (argv[0])
         return cli_usage(cli, "takes no arguments");
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     int r = write(cli->sections, &b);
     if (r < 0)
         return cli_fail(cli, r, NULL, "sample");

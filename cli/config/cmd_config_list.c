@@ -32,7 +32,7 @@ int cmd_config_list(struct cli *cli, int argc, char **argv)
     static const struct out_column columns[] = {{"key", OUT_TEXT},   {"value", OUT_TEXT}, {"host", OUT_TEXT},
                                                 {"since", OUT_TIME}, {"user", OUT_JSON},  {"except", OUT_TEXT}};
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct process_list process_list cleanup(process_list_fini) = {0};
+    struct process_list process_list cleanup(process_list_fini) = {};
     const bool all = cli_flag(cli, "all");
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)

@@ -49,7 +49,7 @@ static struct text value_before(const struct change *c, struct text key, struct 
     rec_for_each (setting, s, &c->before.settings)
         if (text_equal(s.key, key) && text_equal(s.host, host))
             return s.value;
-    return (struct text){0};
+    return (struct text){};
 }
 
 static int fail(struct cli *cli, int r, const char *what)
@@ -60,7 +60,7 @@ static int fail(struct cli *cli, int r, const char *what)
     return cli_fail(cli, r, r == -EPERM ? "as root, or as the user the masters run as" : NULL, "%s", what);
 }
 
-/* ---- checks ---------------------------------------------------------------------------------------------------------- */
+/* ---- checks ----------------------------------------------------------------------------------------------------- */
 
 /* Parses KEY=VALUE, KEY VALUE, or for unset KEY. */
 static int read_items(struct change *c, char **words)
@@ -148,13 +148,13 @@ static int check_host(const struct change *c)
 static int check_cache_size(const struct change *c)
 {
     const struct rec_setting *s = find_item(c, TEXT("worker.cache_bytes"));
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_workers_response map;
     uint64_t bytes;
     char size[16];
     if (!s || parse_size(s->value.p, &bytes) < 0 || !bytes)
         return CLI_OK;
-    int r = client_query(c->cv, MSG_workers, msg_workers_desc(), &(struct msg_workers){0}, 0, &body);
+    int r = client_query(c->cv, MSG_workers, msg_workers_desc(), &(struct msg_workers){}, 0, &body);
     if (r < 0 || (r = msg_workers_response_decode(body.p, body.n, &map)) < 0)
         return fail(c->cli, r, "ask for the workers");
     rec_for_each (worker, w, &map.workers) {
@@ -177,7 +177,7 @@ static int check_cluster(const struct change *c)
     return c->host.n && check_host(c) != CLI_OK ? CLI_FAILED : check_cache_size(c);
 }
 
-/* ---- storing --------------------------------------------------------------------------------------------------------- */
+/* ---- storing ---------------------------------------------------------------------------------------------------- */
 
 static bool differs(const struct change *c)
 {
@@ -190,7 +190,7 @@ static bool differs(const struct change *c)
 /* Replaces the record, if its revision is still c->revision. */
 static int put(struct change *c, struct wire_list settings, const char *verb)
 {
-    struct buf value cleanup(buf_fini) = {0}, note cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {}, note cleanup(buf_fini) = {};
     int r = buf_printf(&note, "%s", verb);
     for (const struct rec_setting *s = c->items; r == 0 && s < c->items + c->count; s++)
         r = buf_printf(&note, " " TEXT_FMT "%s%s", TEXT_ARG(s->key), c->unset ? "" : "=", c->unset ? "" : s->value.p);
@@ -210,7 +210,7 @@ static int put(struct change *c, struct wire_list settings, const char *verb)
 
 static int store_once(struct change *c)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     uint32_t count = 0;
     int r = 0;
     c->revision = c->before.revision;
@@ -236,7 +236,7 @@ static int store(struct change *c)
     return r;
 }
 
-/* ---- the effect in each process ---------------------------------------------------------------------------------- */
+/* ---- the effect in each process --------------------------------------------------------------------------------- */
 
 static bool is_in_section(struct text key, const char *section)
 {
@@ -296,7 +296,7 @@ static struct out *exceptions_table(const struct change *c, uint32_t counts[VERD
     struct out *o = out_table(columns, array_size(columns));
     for (uint32_t i = 0; i < c->after.count; i++) {
         const struct rec_process *p = &c->after.processes[i];
-        struct text why = {0};
+        struct text why = {};
         if (!affects_process(c, p))
             continue;
         enum verdict verdict = verdict_of(c, p, &why);
@@ -330,7 +330,7 @@ static struct out *changes(const struct change *c)
 static int conclude(struct change *c)
 {
     static const struct out_column columns[] = {{"status", OUT_TEXT}, {"changed", OUT_BOOL}};
-    uint32_t counts[VERDICTS] = {0};
+    uint32_t counts[VERDICTS] = {};
     struct out *others cleanup(out_free_p) = exceptions_table(c, counts);
     uint32_t all = counts[IN_EFFECT] + counts[OVERRIDDEN] + counts[NOT_REACHED] + counts[REFUSED];
     bool take_back = counts[REFUSED] && differs(c) && !c->unset && !c->force;
@@ -352,7 +352,7 @@ static int conclude(struct change *c)
     return counts[NOT_REACHED] || counts[REFUSED] ? CLI_DEGRADED : CLI_OK;
 }
 
-/* ---- commands -------------------------------------------------------------------------------------------------------- */
+/* ---- commands --------------------------------------------------------------------------------------------------- */
 
 static int carry_out(struct change *c)
 {

@@ -55,7 +55,7 @@ static const char *set_elsewhere(const struct config *config, const char *host_f
 
 static int write_file(const char *path, const char *address, const char *master_port)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     char master[ADDRESS_TEXT_MAX];
     int r = buf_printf(&b, "# Written by \"cv cluster init\", which changes it: cv cluster init --listen ADDRESS.\n"
                            "# curvine.yaml overrides it.\n");

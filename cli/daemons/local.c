@@ -80,14 +80,14 @@ unsigned local_daemons(const char *dir, struct local_daemon ret[LOCAL_DAEMONS_MA
     return n;
 }
 
-/* ---- starting ------------------------------------------------------------------------------------------------------------- */
+/* ---- starting --------------------------------------------------------------------------------------------------- */
 
 /* Returns the pid of the worker that listens on its unix socket, or 0. The lock file cannot identify a worker whose
  * first data directory is gone. */
 static pid_t listener_of(const char *dir, const struct local_daemon *d)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    struct ucred who = {0};
+    struct ucred who = {};
     socklen_t size = sizeof(who);
     int fd cleanup(closep) = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     int n = snprintf(address.sun_path, sizeof(address.sun_path), "%s/run/%s.sock", dir, d->name);
@@ -244,7 +244,7 @@ int local_stop_leftovers(struct cli *cli, const char *dir, uint64_t deadline_ns,
     return CLI_OK;
 }
 
-/* ---- mounts --------------------------------------------------------------------------------------------------------------- */
+/* ---- mounts ----------------------------------------------------------------------------------------------------- */
 
 struct of_cluster {
     char config[PATH_MAX];

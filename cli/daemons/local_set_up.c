@@ -182,7 +182,7 @@ static int write_worker_config(const char *dir, unsigned worker, struct local_si
 {
     char path[PATH_SIZE];
     local_worker_config(dir, worker, path, sizeof(path));
-    struct file_text d = {0};
+    struct file_text d = {};
     FILE *f = open_memstream(&d.p, &d.n);
     if (!f)
         return -errno;
@@ -199,7 +199,7 @@ int local_add_gateway(struct cli *cli, const char *dir)
     local_gateway_config(dir, path, sizeof(path));
     if (access(path, F_OK) == 0)
         return CLI_OK;
-    struct file_text d = {0};
+    struct file_text d = {};
     FILE *f = open_memstream(&d.p, &d.n);
     if (!f)
         return cli_fail(cli, -errno, NULL, "write '%s'", path);
@@ -216,7 +216,7 @@ static int write_config(const char *dir, unsigned node, struct local_size size)
     unsigned masters = size.masters;
     char path[PATH_SIZE];
     local_config(dir, node, path, sizeof(path));
-    struct file_text d = {0};
+    struct file_text d = {};
     FILE *f = open_memstream(&d.p, &d.n);
     if (!f)
         return -errno;

@@ -43,7 +43,7 @@ static int start_all(struct cli *cli, const char *dir)
  * allow that, because the user who runs the daemons may act as root. */
 static int chown_root(struct cli *cli, struct curvine *cv)
 {
-    static const struct curvine_caller root = {0};
+    static const struct curvine_caller root = {};
     struct curvine_attr attr;
     int r = geteuid() == 0 ? 0 : curvine_stat(cv, "/", 0, &attr);
     /* A key that may not read the root was issued by this cluster. So the namespace is not new, and stays as it is. */
@@ -63,7 +63,7 @@ static int chown_root(struct cli *cli, struct curvine *cv)
 
 static bool lacks_worker(struct curvine *cv, unsigned workers)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     unsigned up = 0;
     if (cluster_map_get(cv, &map) < 0)
         return false;
@@ -75,7 +75,7 @@ static bool lacks_worker(struct curvine *cv, unsigned workers)
 /* Prints the capacity of the workers, which each reports when it registers. */
 static void say_capacity(struct curvine *cv, unsigned workers)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     uint64_t capacity = 0;
     char size[32];
     if (cluster_map_get(cv, &map) < 0)

@@ -84,7 +84,7 @@ static void report(struct doctor *d, const struct rec_attachment *m, struct tria
     uint32_t good = 0, bad = 0;
     bool directory = m->uri.n > strlen("file:") && memcmp(m->uri.p, "file:", strlen("file:")) == 0;
     for (struct trial *t = trials; t < trials + n; t++) {
-        struct msg_store_check_response a = {0};
+        struct msg_store_check_response a = {};
         int r = outcome_of(&t->question, &a);
         bool emptied = a.error == ENOENT && !directory; /* a bucket's prefix without objects is no fault */
         struct text said = a.reason.n ? a.reason : text_of(cv_error_text(-(int)a.error));
@@ -180,7 +180,7 @@ static void try_all(struct doctor *d, const struct cluster_survey *l, const stru
 
 void doctor_check_buckets(struct doctor *d)
 {
-    struct cluster_survey l cleanup(cluster_survey_end) = {0};
+    struct cluster_survey l cleanup(cluster_survey_end) = {};
     struct msg_attachment_list request = {.head = cli_head()};
     request.head.flags |= OP_KNOWS_FROZEN;
     struct msg_attachment_list_response list;

@@ -50,7 +50,7 @@ static void check_master(struct doctor *d, struct cluster_view *v, const struct 
 
 void doctor_check_masters(struct doctor *d)
 {
-    struct cluster_view v cleanup(cluster_view_fini) = {0};
+    struct cluster_view v cleanup(cluster_view_fini) = {};
     if (!doctor_config(d))
         return;
     if (cluster_view_poll(d->cli, POLL_MS, &v) != CLI_OK)
@@ -80,7 +80,7 @@ static void check_program(struct doctor *d, const char *program)
 void doctor_check_versions(struct doctor *d)
 {
     static const char *const programs[] = {"cv-journal", "cv-master", "cv-worker", "cv-fuse"};
-    struct cluster_view v cleanup(cluster_view_fini) = {0};
+    struct cluster_view v cleanup(cluster_view_fini) = {};
     struct rec_node_info n;
     for (size_t i = 0; i < array_size(programs); i++)
         check_program(d, programs[i]);

@@ -9,7 +9,7 @@
 
 void doctor_check_config(struct doctor *d)
 {
-    struct buf problems cleanup(buf_fini) = {0}, notes cleanup(buf_fini) = {0};
+    struct buf problems cleanup(buf_fini) = {}, notes cleanup(buf_fini) = {};
     const char *path = cli_config_path(d->cli);
     if (d->cli->dir && !d->cli->config_path && access(path, F_OK) < 0 && errno == ENOENT)
         return doctor_say(d, DOCTOR_WRONG, "check --dir, or make a cluster: cv local up", "%s: %s", path,

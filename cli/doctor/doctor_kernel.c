@@ -142,7 +142,7 @@ void doctor_check_fuse(struct doctor *d)
 
 static void compare_clocks(struct doctor *d)
 {
-    struct cluster_survey l cleanup(cluster_survey_end) = {0};
+    struct cluster_survey l cleanup(cluster_survey_end) = {};
     uint64_t before_ns = clock_wall_ns();
     if (!doctor_survey(d, &l) || !l.view.leader || !l.view.leader->response.wall_ns)
         return;

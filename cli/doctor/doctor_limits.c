@@ -52,7 +52,7 @@ static uint64_t read_limit(const char *text, const char *name)
 static void check(struct doctor *d, const struct doctor_dir *dir)
 {
     char path[64];
-    struct buf limits cleanup(buf_fini) = {0};
+    struct buf limits cleanup(buf_fini) = {};
     if (!dir->first || !dir->pid)
         return;
     snprintf(path, sizeof(path), "/proc/%d/limits", (int)dir->pid);

@@ -86,7 +86,7 @@ static void network_fini(struct network *net)
     free(net->nodes);
 }
 
-/* ---- who probes whom ---------------------------------------------------------------------------------------------- */
+/* ---- who probes whom -------------------------------------------------------------------------------------------- */
 
 static struct node *add_node(struct network *net, enum rpc_role role, const char *kind, uint64_t id,
                              struct text address)
@@ -108,7 +108,7 @@ static int list_nodes(const struct cluster_survey *l, struct network *net)
         return -ENOMEM;
     add_node(net, RPC_CLIENT, "this host", 0, TEXT(""));
     for (const struct master_says *m = v->list; m < v->list + v->count; m++) {
-        struct rec_node_info self = {0};
+        struct rec_node_info self = {};
         bool up = master_self(m, &self);
         struct text address =
             up && host_is_loopback(m->address) ? cluster_survey_address(l, m, self.address) : text_of(m->address);
@@ -151,7 +151,7 @@ static void choose_targets(struct network *net, uint32_t from)
         add_target(&net->nodes[from], &net->nodes[net->first_worker + (next + i) % workers]);
 }
 
-/* ---- probing ------------------------------------------------------------------------------------------------------ */
+/* ---- probing ---------------------------------------------------------------------------------------------------- */
 
 static void request_probe(struct query_client *query_client, struct node *n, uint64_t deadline_ns)
 {
@@ -184,7 +184,7 @@ static void probe_all(struct network *net, struct query_client *query_client, ui
     }
     net->nodes->question.result = rpc_probe(&net->nodes->message, &net->nodes->question.body);
     for (struct node *n = net->nodes; n < net->nodes + net->count; n++) {
-        struct msg_net_probe_response a = {0};
+        struct msg_net_probe_response a = {};
         if (n->probe_at)
             wait_for(query_client, n, deadline_ns);
         if (n->question.body.n)
@@ -195,7 +195,7 @@ static void probe_all(struct network *net, struct query_client *query_client, ui
     }
 }
 
-/* ---- evaluating the results -------------------------------------------------------------------------------------- */
+/* ---- evaluating the results ------------------------------------------------------------------------------------- */
 
 static void note_fault(const struct node *from, struct node *at, enum fault fault, const char *detail)
 {
@@ -255,7 +255,7 @@ static void report(struct doctor *d, const struct node *n)
 
 static void check_rdma(struct doctor *d, const struct node *host)
 {
-    struct rdma_trial trials[PROBE_TARGETS_MAX] = {0};
+    struct rdma_trial trials[PROBE_TARGETS_MAX] = {};
     unsigned count = 0, good = 0;
     for (uint32_t i = 0; i < host->result_count; i++)
         if (host->targets[i]->role == RPC_WORKER && host->results[i].reached == PROBE_ALL)
@@ -289,7 +289,7 @@ static void check_zones(struct doctor *d)
 
 void doctor_check_network(struct doctor *d)
 {
-    struct cluster_survey l cleanup(cluster_survey_end) = {0};
+    struct cluster_survey l cleanup(cluster_survey_end) = {};
     struct network net cleanup(network_fini) = {.least_mtu = UINT32_MAX};
     if (!doctor_config(d))
         return;

@@ -26,7 +26,7 @@ static int try_port(const char *listen, uint32_t port)
  * its port. */
 static bool needs_no_port(struct doctor *d, const struct doctor_dir *dir, const char *port_key)
 {
-    struct cluster_survey survey cleanup(cluster_survey_end) = {0};
+    struct cluster_survey survey cleanup(cluster_survey_end) = {};
     return strcmp(dir->section, "journal") == 0 && strcmp(port_key, "port") == 0 && doctor_survey(d, &survey) &&
            survey.journal_count.all == 1;
 }

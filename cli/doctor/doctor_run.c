@@ -95,7 +95,7 @@ static void end_child(struct check_process *p)
 int doctor_run(struct cli *cli, const bool wanted[DOCTOR_CHECKS], uint32_t deadline_ms,
                void (*each)(enum doctor_check check, const struct doctor_finding *f, void *arg), void *arg)
 {
-    struct check_process patients[DOCTOR_CHECKS] = {0};
+    struct check_process patients[DOCTOR_CHECKS] = {};
     uint64_t deadline_ns = clock_ns() + deadline_ms * NS_PER_MS;
     int r = 0;
     for (unsigned i = 0; r == 0 && i < DOCTOR_CHECKS; i++)

@@ -325,7 +325,7 @@ static int search_briefly(struct sole_search *sole, struct cluster_map *map)
  * terminals too. So this function reads no input, refuses nothing, and takes a bounded time. */
 static void pause_before_loss(struct freeze_set *s)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     struct sole_search sole = {{s->cv, &map, s->path, is_any, stop_at_sole}};
     const int r = search_briefly(&sole, &map);
     if (r == 0)
@@ -360,12 +360,12 @@ int cmd_thaw(struct cli *cli, int argc, char **argv)
     const bool searches = may_lose && tcgetpgrp(STDERR_FILENO) == getpgrp() && !cli->timeout_ms;
     if (searches)
         pause_before_loss(&s);
-    const int r = changes ? freeze_set_step(&s, &(struct rec_freeze){0}) : 0;
+    const int r = changes ? freeze_set_step(&s, &(struct rec_freeze){}) : 0;
     if (r < 0)
         return cli_fail(cli, r, NULL, "thaw ':%s'", s.path);
     if (may_lose && !searches)
         cli_say(cli, "it had no versions: files whose objects have changed since the freeze lose their old bytes\n");
-    s.attachment.freeze = (struct rec_freeze){0};
+    s.attachment.freeze = (struct rec_freeze){};
     if (cli->form >= OUT_AS_JSON)
         return print_set(&s, changes);
     print_text(stdout, changes ? "':%s' follows its store again\n" : "':%s' is not frozen\n", s.path);

@@ -81,7 +81,7 @@ static int compare(const struct task *t)
     const struct freeze_set *s = t->pass->set;
     const struct msg_compare m = {
         .head = cli_patient_head(), .inode = t->inode, .flags = t->pass->comparison->takes ? COMPARE_TAKE : 0u};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_compare_response a;
     int r = client_query(s->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(s->cli, CLI_STORE_MS), &body);
     r = r ?: msg_compare_response_decode(body.p, body.n, &a);

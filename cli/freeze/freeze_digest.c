@@ -77,7 +77,7 @@ int freeze_digest(struct freeze_set *s, struct freeze_digest *ret)
 {
     struct walk w = {s, ret, EVP_MD_CTX_new()};
     struct curvine_attr top;
-    *ret = (struct freeze_digest){0};
+    *ret = (struct freeze_digest){};
     memcpy(ret->where, s->path, sizeof(ret->where));
     client_thread.head_flags = OP_KNOWN;
     int r = w.sum && EVP_DigestInit_ex(w.sum, EVP_sha256(), NULL) ? curvine_stat(s->cv, s->path, 0, &top) : -ENOMEM;

@@ -18,7 +18,7 @@ int freeze_set_read(struct freeze_set *s)
 {
     struct msg_attachment_list_response list;
     s->list.n = 0;
-    s->attachment = (struct rec_attachment){0};
+    s->attachment = (struct rec_attachment){};
     const int r = cli_attachment_list(s->cv, &s->list, &list);
     if (r < 0)
         return r;
@@ -34,7 +34,7 @@ int freeze_set_step(struct freeze_set *s, const struct rec_freeze *to)
     const struct msg_attachment_update m = {
         .head = cli_head(), .attachment = s->attachment.attachment, .freezes = 1, .freeze = *to};
     struct msg_attachment_update_response response;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     int r = client_query(s->cv, MSG_attachment_update, msg_attachment_update_desc(), &m,
                          cli_timeout_ms(s->cli, STEP_MS), &body);
     if (r < 0 || (r = msg_attachment_update_response_decode(body.p, body.n, &response)) < 0)
@@ -47,7 +47,7 @@ int freeze_set_step(struct freeze_set *s, const struct rec_freeze *to)
 void freeze_set_detach(struct freeze_set *s)
 {
     const struct msg_attachment_remove m = {cli_head(), s->attachment.attachment};
-    struct buf none cleanup(buf_fini) = {0};
+    struct buf none cleanup(buf_fini) = {};
     const int r = client_query(s->cv, MSG_attachment_remove, msg_attachment_remove_desc(), &m, 0, &none);
     cli_say(s->cli, r < 0 ? "':%s' stays attached, and is not frozen\n" : "':%s' is detached again\n", s->path);
 }

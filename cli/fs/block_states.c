@@ -24,7 +24,7 @@ void block_states_fini(struct block_states *s)
     free(s->bodies);
     free(s->responses);
     free(s->errors);
-    *s = (struct block_states){0};
+    *s = (struct block_states){};
 }
 
 int block_states_find(struct block_states *s, unsigned w, uint32_t index, struct rec_block_state *ret)

@@ -21,19 +21,19 @@ static struct msg_block_history_response query_history(struct curvine *cv, uint6
     int r = client_query_worker(cv, worker, MSG_block_history, msg_block_history_desc(), &request, NULL, 0, 0, body);
     return r == 0 && msg_block_history_response_decode(body->p, body->n, &a) == 0
                ? a
-               : (struct msg_block_history_response){0};
+               : (struct msg_block_history_response){};
 }
 
 uint64_t block_story_holder(struct curvine *cv, uint64_t worker, const struct rec_block *b)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     return query_history(cv, worker, b, &body).holder;
 }
 
 void block_story(struct curvine *cv, uint64_t worker, const struct rec_block *b, const struct rec_block_state *s,
                  char out[BLOCK_STORY_MAX])
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_block_history_response a = query_history(cv, worker, b, &body);
     const char *since = !s ? "; evicted or freed since" : s->flags & BLOCK_PINNED ? "; pinned" : "";
     char ago[32], how[48] = "fetched";

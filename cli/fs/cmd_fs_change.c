@@ -38,7 +38,7 @@ static int each_path(struct cli *cli, char **arguments,
     return status;
 }
 
-/* ---- mkdir -------------------------------------------------------------------------------------------------------------- */
+/* ---- mkdir ------------------------------------------------------------------------------------------------------ */
 
 struct mkdir_options {
     bool parents;
@@ -65,7 +65,7 @@ int cmd_fs_mkdir(struct cli *cli, int argc, char **argv)
     return each_path(cli, argv, mkdir_one, &o);
 }
 
-/* ---- touch -------------------------------------------------------------------------------------------------------------- */
+/* ---- touch ------------------------------------------------------------------------------------------------------ */
 
 static int touch_one(struct cli *cli, struct curvine *cv, const char *path, void *arg)
 {
@@ -95,7 +95,7 @@ int cmd_fs_touch(struct cli *cli, int argc, char **argv)
     return each_path(cli, argv, touch_one, &no_create);
 }
 
-/* ---- rm ------------------------------------------------------------------------------------------------------------------ */
+/* ---- rm --------------------------------------------------------------------------------------------------------- */
 
 struct rm {
     bool recursive, force;
@@ -242,7 +242,7 @@ int cmd_fs_rm(struct cli *cli, int argc, char **argv)
     return status;
 }
 
-/* ---- mv, ln --------------------------------------------------------------------------------------------------------------- */
+/* ---- mv, ln ----------------------------------------------------------------------------------------------------- */
 
 /* Computes the target's path, which is `to` itself, or a name below it if it is a directory. */
 static int target_path(struct curvine *cv, const char *from, const char *to, char *out, size_t size)
@@ -303,7 +303,7 @@ int cmd_fs_ln(struct cli *cli, int argc, char **argv)
     return r < 0 ? cli_fail_path(cli, r, "link", path) : CLI_OK;
 }
 
-/* ---- chmod, chown ------------------------------------------------------------------------------------------------------------ */
+/* ---- chmod, chown ----------------------------------------------------------------------------------------------- */
 
 struct change {
     bool recursive;
@@ -355,7 +355,7 @@ static int change_one(struct cli *cli, struct curvine *cv, const char *path, voi
     const char *what = ch->mode ? "chmod" : "chown";
     if (!ch->recursive) {
         struct curvine_attr attr;
-        struct curvine_request q = {0};
+        struct curvine_request q = {};
         int r = curvine_stat(cv, path, CURVINE_FOLLOW, &attr);
         if (r == 0)
             r = change_request(ch, &attr, &q);
@@ -403,7 +403,7 @@ int cmd_fs_chown(struct cli *cli, int argc, char **argv)
     return change(cli, argc, argv, false);
 }
 
-/* ---- truncate ----------------------------------------------------------------------------------------------------------------- */
+/* ---- truncate --------------------------------------------------------------------------------------------------- */
 
 struct truncate {
     uint64_t size;
@@ -425,7 +425,7 @@ static int allocate(struct curvine *cv, const char *path, uint64_t size)
 static int truncate_one(struct cli *cli, struct curvine *cv, const char *path, void *arg)
 {
     const struct truncate *t = arg;
-    struct curvine_attr attr = {0};
+    struct curvine_attr attr = {};
     int r = t->allocate ? curvine_stat(cv, path, CURVINE_FOLLOW, &attr) : 0;
     if (r == 0 && t->allocate) /* allocate first, so that a lack of space changes nothing */
         r = allocate(cv, path, t->size);

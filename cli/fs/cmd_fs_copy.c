@@ -117,7 +117,7 @@ static int copy_one(struct copying *c, const char *from, const struct curvine_at
     return r;
 }
 
-/* ---- walking ------------------------------------------------------------------------------------------------------------- */
+/* ---- walking ---------------------------------------------------------------------------------------------------- */
 
 static int copy_entry(const struct tree_entry *e, void *arg)
 {
@@ -152,7 +152,7 @@ static int walk_here(struct copying *c, const char *path, unsigned depth)
     return r;
 }
 
-/* ---- one source ------------------------------------------------------------------------------------------------------------ */
+/* ---- one source ------------------------------------------------------------------------------------------------- */
 
 static size_t trimmed(const char *path)
 {
@@ -183,7 +183,7 @@ static bool is_inside(const char *path, const char *directory)
  * there. */
 static int leads_below(struct copying *c, const char *path, uint64_t directory, bool *ret)
 {
-    struct buf at cleanup(buf_fini) = {0};
+    struct buf at cleanup(buf_fini) = {};
     struct curvine_attr attr;
     int r = buf_printf(&at, "%s", path);
     r = r ? r : curvine_stat(c->cv, (const char *)at.p, CURVINE_FOLLOW, &attr);
@@ -241,7 +241,7 @@ static int copy_source(struct copying *c, const char *argument, const char *targ
     return r == -ECANCELED || r == -ENOMEM ? r : 0;
 }
 
-/* ---- commands --------------------------------------------------------------------------------------------------------------- */
+/* ---- commands --------------------------------------------------------------------------------------------------- */
 
 static void read_flags(struct copying *c)
 {

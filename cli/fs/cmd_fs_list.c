@@ -48,7 +48,7 @@ static void add_entry(struct out *o, const struct curvine_attr *a, const char *n
     out_number(o, a->ctime_ns);
 }
 
-/* ---- lines ----------------------------------------------------------------------------------------------------------------- */
+/* ---- lines ------------------------------------------------------------------------------------------------------ */
 
 /* Prints names one a line as they are found, for people and for xargs. */
 struct lines {
@@ -67,7 +67,7 @@ static int print_line(struct lines *l, const char *before, const char *name)
     return l->error;
 }
 
-/* ---- ls -------------------------------------------------------------------------------------------------------------- */
+/* ---- ls --------------------------------------------------------------------------------------------------------- */
 
 struct listing {
     struct cli *cli;
@@ -153,7 +153,7 @@ int cmd_fs_ls(struct cli *cli, int argc, char **argv)
     return status;
 }
 
-/* ---- stat ------------------------------------------------------------------------------------------------------------- */
+/* ---- stat ------------------------------------------------------------------------------------------------------- */
 
 static int stat_path(struct cli *cli, struct curvine *cv, const char *typed, int flags, struct out *o)
 {
@@ -217,7 +217,7 @@ int cmd_fs_stat(struct cli *cli, int argc, char **argv)
     return array ? max(status, cli_print(cli, o)) : status;
 }
 
-/* ---- find --------------------------------------------------------------------------------------------------------------- */
+/* ---- find ------------------------------------------------------------------------------------------------------- */
 
 struct find {
     struct out *out;    /* the output in all formats but the plain table */

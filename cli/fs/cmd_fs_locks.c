@@ -31,7 +31,7 @@ static void add_entry(struct out *o, const struct rec_lock_entry *e)
 int cmd_fs_locks(struct cli *cli, int argc, char **argv)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_locks_list m = {.head = cli_head()};
     struct msg_locks_list_response a;
     char path[PATH_MAX];

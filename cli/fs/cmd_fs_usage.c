@@ -20,7 +20,7 @@
 
 #define PATH_SIZE 4400
 
-/* ---- df ------------------------------------------------------------------------------------------------------------------- */
+/* ---- df --------------------------------------------------------------------------------------------------------- */
 
 struct space {
     uint64_t capacity, used, only_here, free;
@@ -70,7 +70,7 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
         {"host", OUT_TEXT, .wide = true},
     };
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
         return status;
@@ -80,7 +80,7 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
     if (cli_flag(cli, "volumes"))
         return volumes_show(cli, cv, &map);
     struct out *o = out_table(columns, array_size(columns));
-    struct space all = {0};
+    struct space all = {};
     for (unsigned i = 0; i < map.count; i++) {
         const struct rec_worker *w = &map.workers[i];
         char id[32];
@@ -114,7 +114,7 @@ int cmd_fs_df(struct cli *cli, int argc, char **argv)
     return status;
 }
 
-/* ---- du ------------------------------------------------------------------------------------------------------------------- */
+/* ---- du --------------------------------------------------------------------------------------------------------- */
 
 struct sums {
     uint64_t files, directories, bytes, space, cached, dirty; /* `space` leaves out holes */
@@ -201,7 +201,7 @@ static int add_usage(const struct tree_entry *e, void *arg)
     show_sums(u, e->path, s);
     if (level)
         add_sums(s - 1, s);
-    *s = (struct sums){0};
+    *s = (struct sums){};
     return out_error(u->out);
 }
 
@@ -209,7 +209,7 @@ static int add_usage(const struct tree_entry *e, void *arg)
  * sums. */
 static bool show_from_quota(struct usage *u, const char *path)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct curvine_attr attr;
     struct msg_quota_get_response a;
     if (curvine_stat(u->cv, path, 0, &attr) < 0 || !S_ISDIR(attr.mode))
@@ -247,7 +247,7 @@ static int add_up_team(void *arg, const char *path, struct team_space *ret)
 {
     struct usage *u = arg;
     char where[PATH_SIZE];
-    u->below[0] = (struct sums){0};
+    u->below[0] = (struct sums){};
     int r = walk_usage(u, path, where);
     *ret = (struct team_space){u->below[0].files, u->below[0].bytes, u->below[0].cached};
     return r;
@@ -266,7 +266,7 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
     };
     static struct usage u;
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     const bool walk = cli_flag(cli, "walk"), teams = cli_flag(cli, "teams");
     u.depth = (unsigned)cli_number(cli, "depth", 0);
     if (teams && (argc || u.depth))
@@ -303,7 +303,7 @@ int cmd_fs_du(struct cli *cli, int argc, char **argv)
     return status;
 }
 
-/* ---- blocks ---------------------------------------------------------------------------------------------------------------- */
+/* ---- blocks ----------------------------------------------------------------------------------------------------- */
 
 struct block_table {
     struct out *out;

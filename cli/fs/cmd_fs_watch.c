@@ -84,7 +84,7 @@ static int check_notices(struct feed *f)
     eventfd_t ignored;
     pthread_mutex_lock(&f->lock);
     struct notices s = f->notices;
-    f->notices = (struct notices){0};
+    f->notices = (struct notices){};
     eventfd_read(f->wake_fd, &ignored);
     pthread_mutex_unlock(&f->lock);
     int r = s.missed;

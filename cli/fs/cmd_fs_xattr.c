@@ -64,7 +64,7 @@ static int show_value(struct text value, struct buf *ret)
 static int add_value(struct curvine *cv, uint64_t inode, struct curvine_text name, struct out *o)
 {
     struct curvine_request q = {.op = CURVINE_GETXATTR, .inode = inode, .name = name};
-    struct buf shown cleanup(buf_fini) = {0};
+    struct buf shown cleanup(buf_fini) = {};
     char name_text[256];
     int r = curvine_run(cv, &q);
     if (r == 0)

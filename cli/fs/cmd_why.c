@@ -103,7 +103,7 @@ struct why {
     struct wire_list lost; /* the records of lost files */
 };
 
-/* ---- blocks ---------------------------------------------------------------------------------------------------------------- */
+/* ---- blocks ----------------------------------------------------------------------------------------------------- */
 
 static void count(struct why *y, unsigned worker, enum way way, uint64_t bytes)
 {
@@ -305,7 +305,7 @@ static bool is_known_lost(const struct why *y, uint64_t inode)
 static int add_block(const struct block_place *b, void *arg)
 {
     struct why *y = arg;
-    struct rec_block_state s = {0};
+    struct rec_block_state s = {};
     uint64_t start = (uint64_t)b->block.index * b->block.block_bytes;
     uint64_t length = b->written ? max(b->block.valid_length, b->block.base_length) : b->block.base_length;
     length = min(length, b->block.file_bytes - min(start, b->block.file_bytes));
@@ -369,7 +369,7 @@ static int add_entry(const struct tree_entry *e, void *arg)
     return S_ISREG(e->attr.mode) ? add_file(y, &e->attr) : 0;
 }
 
-/* ---- the verdict and the advice ---------------------------------------------------------------------------------- */
+/* ---- the verdict and the advice --------------------------------------------------------------------------------- */
 
 static uint64_t bytes_of(const struct why *y, enum way first, enum way last)
 {
@@ -412,7 +412,7 @@ static bool is_on_the_way(const struct why *y, const struct rec_node_info *probl
  * leader. */
 static void find_trouble(struct why *y)
 {
-    struct cluster_view v cleanup(cluster_view_fini) = {0};
+    struct cluster_view v cleanup(cluster_view_fini) = {};
     y->trouble = HEALTH_CODES;
     if (!bytes_of(y, WAY_LOCAL, WAY_INSTEAD) || cluster_view_glance(y->cli, &v) != CLI_OK || !v.leader)
         return;
@@ -563,7 +563,7 @@ static struct out *reads_table(const struct why *y)
     return o;
 }
 
-/* ---- the file's attachment and object ---------------------------------------------------------------------------- */
+/* ---- the file's attachment and object --------------------------------------------------------------------------- */
 
 /* Finds the attachment with this id, or with id 0 the innermost one that contains the path. */
 static bool find_attachment(const struct msg_attachment_list_response *list, uint32_t id, const char *path,
@@ -642,7 +642,7 @@ static const char *catalog_of(const struct why *y, const struct curvine_attr *at
             "not now: its directory was not listed within max_staleness, so each lookup asks the master",
     };
     const struct msg_catalog_page request = {.head = cli_head(), .inode = attr->inode, .flags = CATALOG_EXPLAIN};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_catalog_page_response a;
     if (S_ISDIR(attr->mode) || client_query(y->cv, MSG_catalog_page, msg_catalog_page_desc(), &request, 0, &body) < 0 ||
         msg_catalog_page_response_decode(body.p, body.n, &a) < 0 || a.left_out >= array_size(texts))
@@ -674,10 +674,10 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
         {"passthrough", OUT_TEXT, .wide = directory || !(attr->flags & CURVINE_READ_ONLY)},
         {"catalog", OUT_TEXT, .wide = directory},
     };
-    struct buf attachments cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct buf attachments cleanup(buf_fini) = {}, body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     struct msg_object request = {.head = cli_head(), .inode = attr->inode};
-    struct msg_object_response object = {0};
+    struct msg_object_response object = {};
     struct rec_attachment attachment, *m = NULL;
     char text[PATH_SIZE + 100];
     find_trouble(y);
@@ -720,7 +720,7 @@ static int show(struct why *y, const char *path, const struct curvine_attr *attr
 /* Reports a failed lookup. A name that is new in a store may not be visible yet. */
 static int fail_find(struct why *y, int r, const char *path)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     struct rec_attachment m;
     char hint[PATH_SIZE + 100];

@@ -54,7 +54,7 @@ struct copier {
     struct thread_pool pool;
 };
 
-/* ---- ends ----------------------------------------------------------------------------------------------------------- */
+/* ---- ends ------------------------------------------------------------------------------------------------------- */
 
 static struct curvine_text last_name(const char *path)
 {
@@ -204,7 +204,7 @@ static int set_size_and_time(struct copier *c, const struct file *f)
     return run_request(c, &q);
 }
 
-/* ---- data ------------------------------------------------------------------------------------------------------------- */
+/* ---- data ------------------------------------------------------------------------------------------------------- */
 
 static int fail(struct file *f, int r, const char *step, const char *path)
 {
@@ -295,7 +295,7 @@ static int copy_part(struct copier *c, struct file *f, uint64_t part, uint8_t *b
     return 0;
 }
 
-/* ---- one file ------------------------------------------------------------------------------------------------------------- */
+/* ---- one file --------------------------------------------------------------------------------------------------- */
 
 static int open_file(struct copier *c, struct file *f)
 {
@@ -355,7 +355,7 @@ static void finish(struct copier *c, struct file *f)
     free(f);
 }
 
-/* ---- threads -------------------------------------------------------------------------------------------------------------- */
+/* ---- threads ---------------------------------------------------------------------------------------------------- */
 
 static uint64_t parts_of(const struct file *f)
 {
@@ -440,7 +440,7 @@ int copier_end(struct copier *c)
     return interrupted() ? -ECANCELED : 0;
 }
 
-/* ---- streams -------------------------------------------------------------------------------------------------------------- */
+/* ---- streams ---------------------------------------------------------------------------------------------------- */
 
 int copy_stream(struct curvine *cv, int fd, const char *to, uint32_t mode, bool sync, struct progress *progress)
 {

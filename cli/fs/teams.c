@@ -42,8 +42,8 @@ static uint64_t requests_within(const struct teams *t, struct text path)
 
 static int query_traffic(const struct teams *t, uint64_t subtree, struct rec_traffic *ret)
 {
-    struct buf body cleanup(buf_fini) = {0};
-    struct rec_record record = {0};
+    struct buf body cleanup(buf_fini) = {};
+    struct rec_record record = {};
     uint8_t key[sizeof(subtree)];
     int r = cli_record_get(t->cv, RECORD_TRAFFIC, record_key_of_id(subtree, key), &body, &record);
     return r == -ENOENT ? 0 : r ?: rec_traffic_decode(record.value.p, record.value.n, ret);
@@ -51,10 +51,10 @@ static int query_traffic(const struct teams *t, uint64_t subtree, struct rec_tra
 
 static int add_team(const struct teams *t, const struct rec_key *keys, uint32_t count)
 {
-    struct buf body cleanup(buf_fini) = {0}, names cleanup(buf_fini) = {0};
-    struct msg_quota_get_response quota = {0};
-    struct rec_traffic traffic = {0};
-    struct team_space space = {0};
+    struct buf body cleanup(buf_fini) = {}, names cleanup(buf_fini) = {};
+    struct msg_quota_get_response quota = {};
+    struct rec_traffic traffic = {};
+    struct team_space space = {};
     char path[PATH_MAX];
     int r = cli_path_of(t->cv, keys->subtree, path, sizeof(path));
     if (r < 0)
@@ -86,13 +86,13 @@ int teams_show(struct cli *cli, struct curvine *cv, int (*add_up)(void *arg, con
                                                 {"bytes", OUT_SIZE},     {"quota", OUT_SIZE},   {"cached", OUT_SIZE},
                                                 {"read", OUT_SIZE},      {"written", OUT_SIZE}, {"fetched", OUT_SIZE},
                                                 {"requests", OUT_NUMBER}};
-    struct buf body cleanup(buf_fini) = {0}, costs cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {}, costs cleanup(buf_fini) = {};
     struct out *o cleanup(out_free_p) = out_table(columns, array_size(columns));
     struct teams t = {cv, .add_up = add_up, .arg = arg, .out = o};
-    struct wire_list records = {0};
+    struct wire_list records = {};
     uint32_t count = 0;
     int r = cli_record_list(cv, RECORD_KEY, &body, &records)
-                ?: cli_query(cv, MSG_costs, &(struct msg_costs){0}, &costs, &t.costs);
+                ?: cli_query(cv, MSG_costs, &(struct msg_costs){}, &costs, &t.costs);
     struct rec_key *keys cleanup(freep) = r < 0 ? NULL : calloc(records.count + 1ul, sizeof(*keys));
     if (!keys)
         return cli_fail(cli, r ?: -ENOMEM, NULL, "list the teams");

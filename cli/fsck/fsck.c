@@ -20,7 +20,7 @@ const struct fsck_kind fsck_kinds[DAMAGE_KINDS] = {
 
 #define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
 
-/* ---- findings ----------------------------------------------------------------------------------------------------- */
+/* ---- findings --------------------------------------------------------------------------------------------------- */
 
 static void finding_fini(struct fsck_finding *f)
 {
@@ -48,7 +48,7 @@ void fsck_findings_fini(struct fsck_findings *f)
     for (size_t i = 0; i < f->count; i++)
         finding_fini(&f->list[i]);
     free(f->list);
-    *f = (struct fsck_findings){0};
+    *f = (struct fsck_findings){};
 }
 
 /* Orders findings for qsort(). Among the findings of one damage and inode, those with a name come first. */
@@ -123,7 +123,7 @@ void fsck_found_row(struct fsck *k, const struct rec_fsck_row *row, const char *
         fsck_found(k, (struct fsck_finding){.row = *row, .path = path}, "%s", "");
 }
 
-/* ---- the leader --------------------------------------------------------------------------------------------------- */
+/* ---- the leader ------------------------------------------------------------------------------------------------- */
 
 int fsck_stopped(const struct fsck *k)
 {
@@ -133,12 +133,12 @@ int fsck_stopped(const struct fsck *k)
 int fsck_scan(struct fsck *k, enum fsck_range range, uint64_t inode,
               int (*each)(struct fsck *k, const struct msg_fsck_scan_response *page, void *arg), void *arg)
 {
-    struct buf last cleanup(buf_fini) = {0};
+    struct buf last cleanup(buf_fini) = {};
     struct msg_fsck_scan request = {.head = cli_head(), .range = (uint8_t)range, .inode = inode};
     int r;
     do {
-        struct buf body = {0};
-        struct msg_fsck_scan_response page = {0};
+        struct buf body = {};
+        struct msg_fsck_scan_response page = {};
         r = fsck_stopped(k);
         if (r == 0)
             r = client_query(k->cv, MSG_fsck_scan, msg_fsck_scan_desc(), &request, 0, &body);
@@ -164,7 +164,7 @@ int fsck_get(struct fsck *k, uint64_t inode, struct rec_fsck_row *ret)
     return fsck_scan(k, FSCK_ONE, inode, take_self, ret);
 }
 
-/* ---- paths ------------------------------------------------------------------------------------------------------- */
+/* ---- paths ------------------------------------------------------------------------------------------------------ */
 
 char *fsck_join(const char *directory, struct text name)
 {

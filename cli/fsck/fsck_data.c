@@ -64,11 +64,11 @@ static bool can_query(struct fsck *k, unsigned w)
     return registered && !k->pass.worker_errors[w];
 }
 
-/* ---- on the thread pool ------------------------------------------------------------------------------------------- */
+/* ---- on the thread pool ----------------------------------------------------------------------------------------- */
 
 int fsck_inspect(struct fsck *k, const struct fsck_finding *f, uint32_t flags, struct msg_block_inspect_response *ret)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_block_inspect request = {.block = f->block, .flags = flags};
     int r = client_query_worker(k->cv, f->worker, MSG_block_inspect, msg_block_inspect_desc(), &request, NULL, 0,
                                 BLOCK_MS, &body);
@@ -92,7 +92,7 @@ static bool is_same_block(const struct task *t)
 {
     const struct rec_block *b = &t->at.block;
     const struct msg_layout request = {.head = cli_head(), .inode = b->inode, .first_block = b->index, .count = 1};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_layout_response a;
     struct rec_extent e;
     if (!b->min_epoch || client_query(t->k->cv, MSG_layout, msg_layout_desc(), &request, 0, &body) < 0 ||
@@ -121,7 +121,7 @@ static void found_damage(struct task *t, const struct msg_block_inspect_response
  * the pass began, so this fetches a new map. */
 static bool has_left(const struct task *t)
 {
-    struct cluster_map now cleanup(cluster_map_fini) = {0};
+    struct cluster_map now cleanup(cluster_map_fini) = {};
     bool gone = cluster_map_get(t->k->cv, &now) == 0;
     for (unsigned w = 0; w < now.count; w++)
         gone &= now.workers[w].worker != t->at.worker;
@@ -181,7 +181,7 @@ static bool switch_to(struct task *t, uint32_t replica)
 /* Returns whether this worker has written data of the block. */
 static bool has_written(struct task *t, uint64_t worker, struct rec_block_state *ret)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_block_list_response a;
     const struct msg_block_list request = {.inode = t->at.block.inode, .first = t->at.block.index};
     unsigned w = index_of(&t->k->pass.map, worker);
@@ -197,7 +197,7 @@ static bool has_written(struct task *t, uint64_t worker, struct rec_block_state 
  * prefers the replica that became stale last, which has missed the fewest writes. */
 static void offer_stale(struct task *t)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_replica_accept_response a;
     struct rec_block_state s;
     struct fsck_finding f = t->at;
@@ -230,7 +230,7 @@ static bool gives_nothing(const struct task *t, int r, const struct msg_block_in
  * has left the cluster is skipped, because the cluster's own repair replaces it. */
 static void inspect_replicas(struct task *t)
 {
-    struct msg_block_inspect_response responses[REPLICAS_SEEN] = {0};
+    struct msg_block_inspect_response responses[REPLICAS_SEEN] = {};
     uint64_t everywhere = UINT64_MAX;
     uint32_t known = 0, reached = 0, useful = 0;
     for (uint32_t i = 0; i < t->replica_count; i++) {
@@ -261,7 +261,7 @@ static void task_run(struct thread_task *task)
 {
     struct task *t cleanup(freep) = container_of(task, struct task, task);
     struct fsck *k = t->k;
-    struct msg_block_inspect_response a = {0};
+    struct msg_block_inspect_response a = {};
     if (fsck_stopped(k))
         return;
     if (t->replica_count)
@@ -281,7 +281,7 @@ static void task_run(struct thread_task *task)
         found_damage(t, &a, address);
 }
 
-/* ---- queueing the blocks ----------------------------------------------------------------------------------------- */
+/* ---- queueing the blocks ---------------------------------------------------------------------------------------- */
 
 static int push(const struct file *f, const struct block_place *b, unsigned w, uint64_t worker)
 {
@@ -340,7 +340,7 @@ static int find_holders(struct fsck *k, const struct buf *inodes, bool *holders)
     const int r = count ? client_query_workers(k->cv, MSG_presence, questions, count, LIST_MS) : 0;
     for (struct client_question *q = questions; r == 0 && q < questions + count; q++) {
         const unsigned w = index_of(map, q->worker);
-        struct msg_presence_response a = {0};
+        struct msg_presence_response a = {};
         size_t i = 0;
         const int error = q->result ?: msg_presence_response_decode(q->response.p, q->response.n, &a);
         if (error < 0)
@@ -374,7 +374,7 @@ static int check_file(struct fsck *k, const char *directory, struct rec_fsck_row
 
 int fsck_data_check(struct fsck *k, const char *directory, const struct wire_list *rows)
 {
-    struct buf inodes cleanup(buf_fini) = {0};
+    struct buf inodes cleanup(buf_fini) = {};
     size_t workers = k->pass.map.count, i = 0;
     /* `holders` has a row for each file, which says which workers have blocks of it. One extra row stays all false, and
      * is shared by the files that cannot be cached. */
@@ -393,7 +393,7 @@ int fsck_data_check(struct fsck *k, const char *directory, const struct wire_lis
     return r;
 }
 
-/* ---- blocks of files that are gone ---------------------------------------------------------------------------------- */
+/* ---- blocks of files that are gone ------------------------------------------------------------------------------ */
 
 int fsck_held(struct fsck *k, uint64_t worker, uint64_t first, struct buf *body, struct text *ret)
 {
@@ -423,7 +423,7 @@ static int check_held(struct fsck *k, const struct rec_worker *worker, uint64_t 
 
 int fsck_leftover_blocks(struct fsck *k)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     int r = 0;
     for (unsigned w = 0; k->pass.whole && w < k->pass.map.count; w++) {
         const struct rec_worker *worker = &k->pass.map.workers[w];

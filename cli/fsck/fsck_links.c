@@ -161,7 +161,7 @@ static int find_loop(struct fsck *k, const struct suspects *all, size_t from)
 
 int fsck_links(struct fsck *k)
 {
-    struct suspects s cleanup(suspects_fini) = {0};
+    struct suspects s cleanup(suspects_fini) = {};
     id_counts_close(&k->pass.seen);
     int r = k->pass.whole ? fsck_scan(k, FSCK_INODES, 0, take_inodes, NULL) : 0;
     if (r == 0)

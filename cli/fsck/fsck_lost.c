@@ -25,8 +25,8 @@ static struct listed *find(const struct fsck *k, uint64_t inode)
 
 int fsck_lost_read(struct fsck *k)
 {
-    struct buf body cleanup(buf_fini) = {0};
-    struct wire_list records = {0};
+    struct buf body cleanup(buf_fini) = {};
+    struct wire_list records = {};
     int r = cli_record_list(k->cv, RECORD_LOST, &body, &records);
     rec_for_each (record, record, &records)
         if (r == 0 && record.key.n == sizeof(uint64_t))

@@ -33,7 +33,7 @@ const char *fsck_plan_of(const struct fsck *k, const struct fsck_finding *f)
 
 static int repair_one(struct fsck *k, const struct fsck_finding *f)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_block_inspect_response inspected;
     struct msg_fsck_repair request = {.head = cli_head(), .row = f->row};
     const struct msg_replica_accept accept = {request.head, f->block.inode, f->block.index, f->block.epoch, f->worker};
@@ -47,7 +47,7 @@ static int repair_one(struct fsck *k, const struct fsck_finding *f)
 /* Waits until the worker has deleted the blocks of a removed file. Otherwise the next pass would report them again. */
 static void wait_for_drop(struct fsck *k, const struct fsck_finding *f, uint64_t deadline_ns)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct text held;
     while (clock_ns() < deadline_ns && !fsck_stopped(k) &&
            fsck_held(k, f->worker, f->row.inode.inode, &body, &held) == 0 && held.n &&

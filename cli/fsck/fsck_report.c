@@ -42,7 +42,7 @@ static struct out *table_of(const struct fsck *k, const struct fsck_findings *al
     return o;
 }
 
-/* ---- the plan ----------------------------------------------------------------------------------------------------- */
+/* ---- the plan --------------------------------------------------------------------------------------------------- */
 
 static void warn_of_copies(struct fsck *k)
 {
@@ -86,7 +86,7 @@ bool fsck_confirm(struct fsck *k)
     return read_yes();
 }
 
-/* ---- the result --------------------------------------------------------------------------------------------------- */
+/* ---- the result ------------------------------------------------------------------------------------------------- */
 
 static const char *action_of(const struct fsck *k)
 {

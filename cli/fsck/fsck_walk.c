@@ -58,7 +58,7 @@ static int walk(struct fsck *k, struct walk *w)
     while (w->waiting.n) {
         w->waiting.n -= sizeof(w->at);
         memcpy(&w->at, w->waiting.p + w->waiting.n, sizeof(w->at));
-        w->counters = (struct counters){0};
+        w->counters = (struct counters){};
         if (r == 0)
             r = fsck_scan(k, FSCK_DIRECTORY, w->at.inode, take_page, w);
         free(w->at.path);
@@ -67,7 +67,7 @@ static int walk(struct fsck *k, struct walk *w)
     return r;
 }
 
-/* ---- checking ----------------------------------------------------------------------------------------------------- */
+/* ---- checking --------------------------------------------------------------------------------------------------- */
 
 static int check_name(struct fsck *k, struct walk *w, const struct rec_fsck_row *row)
 {
@@ -119,7 +119,7 @@ static int check_one_file(struct fsck *k, uint64_t inode)
 {
     const char *name = strrchr(k->path, '/') + 1;
     char *directory cleanup(freep) = strndup(k->path, max((size_t)(name - 1 - k->path), strlen(":/")));
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     struct curvine_attr parent;
     struct rec_fsck_row row;
     int r = directory ? curvine_stat(k->cv, directory + 1, CURVINE_FOLLOW, &parent) : -ENOMEM;
@@ -136,7 +136,7 @@ static int check_one_file(struct fsck *k, uint64_t inode)
 
 static void expect_all(struct fsck *k)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_statfs request = {.head = cli_head()};
     struct msg_statfs_response a;
     if (client_query(k->cv, MSG_statfs, msg_statfs_desc(), &request, 0, &body) < 0 ||
@@ -160,7 +160,7 @@ int fsck_walk(struct fsck *k)
                              : check_one_file(k, top.inode);
 }
 
-/* ---- a second walk finds the paths of findings that have none, so that the first need not keep all paths --------- */
+/* ---- a second walk finds the paths of findings that have none, so that the first need not keep all paths -------- */
 
 /* Returns the directory whose path the finding needs: the one with its name, or the last parent of an inode without a
  * name. 0: none. */

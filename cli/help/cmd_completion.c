@@ -256,7 +256,7 @@ int cmd_completion(struct cli *cli, int argc, char **argv)
     for (size_t i = 0; i < array_size(shells); i++) {
         if (strcmp(argv[0], shells[i].name) != 0)
             continue;
-        struct buf b cleanup(buf_fini) = {0};
+        struct buf b cleanup(buf_fini) = {};
         int r = shells[i].write(&b);
         return r < 0 ? cli_fail(cli, r, NULL, "completion") : cli_write(cli, &b);
     }

@@ -29,7 +29,7 @@ static int list_commands(struct cli *cli)
 
 static int print_man(struct cli *cli)
 {
-    struct buf page cleanup(buf_fini) = {0};
+    struct buf page cleanup(buf_fini) = {};
     int r = cli_man_page(&page);
     return r < 0 ? cli_fail(cli, r, NULL, "manual page") : cli_write(cli, &page);
 }

@@ -42,7 +42,7 @@ int mounts_find(const char *point, struct host_mount *ret)
     return r < 0 ? r : w.found ? 0 : -ENOENT;
 }
 
-/* ---- the serving process ----------------------------------------------------------------------------------------- */
+/* ---- the serving process ---------------------------------------------------------------------------------------- */
 
 struct server {
     const char *point;
@@ -76,7 +76,7 @@ static bool names_point(pid_t pid, const char *argument, const char *point)
 static bool has_another_mount(pid_t pid, const char *point)
 {
     char mountinfo[64];
-    struct host_mount theirs = {0}, here = {0};
+    struct host_mount theirs = {}, here = {};
     snprintf(mountinfo, sizeof(mountinfo), "/proc/%d/mountinfo", (int)pid);
     (void)mounts_each_in(mountinfo, is_wanted, &(struct wanted){point, &theirs, false});
     return theirs.ours && (mounts_find(point, &here) < 0 || !here.ours || here.minor != theirs.minor);
@@ -119,7 +119,7 @@ pid_t mounts_server(const char *point, char *path, char *config, size_t size)
     return s.pid;
 }
 
-/* ---- unmounting ----------------------------------------------------------------------------------------------------------- */
+/* ---- unmounting ------------------------------------------------------------------------------------------------- */
 
 static char helper_said[200];
 
@@ -200,7 +200,7 @@ int mounts_abort(const struct host_mount *m)
     return write(fd, "1", 1) == 1 ? 0 : -errno;
 }
 
-/* ---- processes that hold a mount --------------------------------------------------------------------------------- */
+/* ---- processes that hold a mount -------------------------------------------------------------------------------- */
 
 static bool link_is_below(int dir_fd, const char *name, const char *point)
 {
@@ -305,7 +305,7 @@ pid_t mounts_elsewhere(const struct host_mount *m)
     return found;
 }
 
-/* ---- paths ---------------------------------------------------------------------------------------------------------------- */
+/* ---- paths ------------------------------------------------------------------------------------------------------ */
 
 int mounts_absolute(const char *path, char *out, size_t size)
 {

@@ -234,7 +234,7 @@ uint64_t process_started(pid_t pid)
 static int each_of (pid_t pid, int (*each)(pid_t, const char *const *, void *), void *arg)
 {
     char path[64];
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
     if (file_read_whole(path, CMDLINE_BYTES, &text) < 0 || !text.n)
         return true; /* the process is gone, or is a thread of the kernel */
@@ -250,7 +250,7 @@ bool process_has_executed(pid_t pid, const char *argv0)
 {
     const uint64_t forked_without_exec = 0x40; /* PF_FORKNOEXEC */
     char path[64];
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
     return !(stat_field(pid, 9) & forked_without_exec) && file_read_whole(path, CMDLINE_BYTES, &text) >= 0 && text.n &&
            strcmp((const char *)text.p, argv0) == 0;
@@ -269,7 +269,7 @@ void process_each(int (*each)(pid_t pid, const char *const *argv, void *arg), vo
 
 bool process_shares_variables(pid_t pid, const char *const *names)
 {
-    struct buf all cleanup(buf_fini) = {0};
+    struct buf all cleanup(buf_fini) = {};
     char path[64];
     snprintf(path, sizeof(path), "/proc/%d/environ", (int)pid);
     if (file_read_whole(path, ENVIRONMENT_MAX, &all) < 0)

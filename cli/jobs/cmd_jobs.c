@@ -8,7 +8,7 @@
 
 #define NOTES_SHOWN 20 /* notes in the table for people; the other formats have all */
 
-/* ---- showing ---------------------------------------------------------------------------------------------------------------------------- */
+/* ---- showing ---------------------------------------------------------------------------------------------------- */
 
 /* The columns from "cursor" on are only for cv jobs show. */
 static const struct out_column columns[] = {
@@ -146,7 +146,7 @@ static int show(struct cli *cli, struct curvine *cv, struct job_record *record)
     return status;
 }
 
-/* ---- changes of a job: each returns -EALREADY if the job's state does not allow it ------------------------------- */
+/* ---- changes of a job: each returns -EALREADY if the job's state does not allow it ------------------------------ */
 
 static bool is_open(const struct rec_job *job)
 {
@@ -196,7 +196,7 @@ static int retry_job(struct rec_job *j, uint64_t unused)
     return 0;
 }
 
-/* ---- commands ------------------------------------------------------------------------------------------------------------------------------- */
+/* ---- commands --------------------------------------------------------------------------------------------------- */
 
 /* Parses a job's id. Returns 0 if the text is not an id. */
 static uint64_t id_of(const char *text)
@@ -231,7 +231,7 @@ static int with_job(struct cli *cli, int argc, char **argv,
                     int (*use)(struct cli *, struct curvine *, struct job_record *))
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct job_record record cleanup(job_record_fini) = {0};
+    struct job_record record cleanup(job_record_fini) = {};
     int status = argc > 1 ? cli_usage(cli, "expected one id") : connect_for_ids(cli, argc, argv, &cv);
     if (status != CLI_OK)
         return status;
@@ -249,7 +249,7 @@ static int change_jobs(struct cli *cli, int argc, char **argv, int (*change)(str
     if (status == CLI_OK)
         status = connect_for_ids(cli, end, argv, &cv);
     for (int i = 0; cv && i < end; i++) {
-        struct job_record record cleanup(job_record_fini) = {0};
+        struct job_record record cleanup(job_record_fini) = {};
         int r = job_change(cv, id_of(argv[i]), change, value, &record);
         if (r < 0) {
             status = fail_job(cli, r, argv[i], &record.job);

@@ -15,7 +15,7 @@
 /* Warns of objects below the job's paths whose names the namespace cannot represent. */
 static void say_left_out(struct job_order *o, struct curvine *cv)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     char path[JOB_PATH_SIZE] = "";
     if (interrupted() || cli_attachment_list(cv, &body, &list) < 0)
@@ -55,7 +55,7 @@ static int check_tiers(struct job_order *o, struct curvine *cv, const struct clu
 
 static int run(struct job_order *o, struct curvine *cv)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     int r = cluster_map_get(cv, &map);
     if (r < 0)
         return cli_fail(o->cli, r, NULL, "get the list of workers");

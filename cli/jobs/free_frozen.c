@@ -90,7 +90,7 @@ static int resolve_paths(struct curvine *cv, char **paths, size_t count)
             walk(cv, directory, typed, &(unsigned){SYMLINKS_MAX});
         }
         snprintf(path, sizeof(path), "%s", directory);
-        walk(cv, path, slash + 1, &(unsigned){0});
+        walk(cv, path, slash + 1, &(unsigned){});
         free(*p);
         if (!(*p = strdup(path)))
             return -ENOMEM;
@@ -135,7 +135,7 @@ static int read_paths(struct check *c, char ret_top[JOB_PATH_SIZE])
 /* Returns 1 if the cluster has a frozen data set that does not use object versions. */
 static int has_sets(struct curvine *cv)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     const int r = cli_attachment_list(cv, &body, &list);
     if (r < 0)

@@ -40,7 +40,7 @@ static int forget_files(const struct tree_entry *e, void *arg)
     if (!S_ISDIR(e->attr.mode) || !(e->attr.flags & ATTR_READ_ONLY))
         return 0;
     const struct msg_compare m = {.head = cli_head(), .inode = e->attr.inode, .flags = COMPARE_FORGET | COMPARE_KNOWN};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_compare_response a;
     int r = client_query(f->cv, MSG_compare, msg_compare_desc(), &m, cli_timeout_ms(f->cli, FORGET_MS), &body);
     if (r < 0 || (r = msg_compare_response_decode(body.p, body.n, &a)) < 0)

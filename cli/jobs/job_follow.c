@@ -32,12 +32,12 @@ struct follower {
     char leaves[100];
 };
 
-/* ---- changes ---------------------------------------------------------------------------------------------------------------------------- */
+/* ---- changes ---------------------------------------------------------------------------------------------------- */
 
 static void wake_worker(struct curvine *cv, uint64_t id)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
-    struct buf none cleanup(buf_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
+    struct buf none cleanup(buf_fini) = {};
     (void)cluster_map_get(cv, &map);
     for (unsigned i = 0; i < map.count; i++) {
         const struct rec_worker *w = &map.workers[(id + i) % map.count];
@@ -56,7 +56,7 @@ int job_change(struct curvine *cv, uint64_t id, int (*change)(struct rec_job *jo
     do {
         r = job_record_get(cv, id, ret);
         r = r ? r : change(&ret->job, value);
-        r = r ? r : job_record_put(cv, &ret->job, 0, (struct text){0});
+        r = r ? r : job_record_put(cv, &ret->job, 0, (struct text){});
     } while (r == -CV_CONFLICT);
     if (r == 0 && job_needs_driver(&ret->job) && !ret->job.driver)
         wake_worker(cv, id);
@@ -77,7 +77,7 @@ int job_cancel(struct rec_job *job, uint64_t unused)
     return 0;
 }
 
-/* ---- showing ------------------------------------------------------------------------------------------------------------------------------ */
+/* ---- showing ---------------------------------------------------------------------------------------------------- */
 
 static void say(struct follower *f, const char *what, const char *verb)
 {
@@ -107,7 +107,7 @@ static void show(struct follower *f, const struct rec_job *job)
 
 static void show_planned(struct follower *f, const char *action, const char *path)
 {
-    struct buf line cleanup(buf_fini) = {0};
+    struct buf line cleanup(buf_fini) = {};
     char *shown cleanup(freep) = out_printable(path);
     action = strcmp(action, "delete") == 0 ? "delete" : "copy";
     if (f->progress.form != PROGRESS_JSON)
@@ -119,7 +119,7 @@ static void show_planned(struct follower *f, const char *action, const char *pat
 
 static void show_dropped(struct follower *f, const char *what, const char *path)
 {
-    struct buf line cleanup(buf_fini) = {0};
+    struct buf line cleanup(buf_fini) = {};
     char *shown_path cleanup(freep) = out_printable(path), *shown cleanup(freep) = out_printable(what);
     if (f->progress.form != PROGRESS_JSON && f->record->job.kind != JOB_COPY)
         progress_note(&f->progress, "%s: %s", shown_path ?: "", shown ?: "");
@@ -189,7 +189,7 @@ static void remark_on_load(struct progress *p, const struct rec_job *job, uint64
  * have not reported the job's own data yet. */
 static void remark_on_space(struct progress *p, struct curvine *cv)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     const struct rec_space *s = &map.response.space;
     char text[SPACE_TEXT_SIZE], capacity[24];
     if (cluster_map_get(cv, &map) < 0 || !s->known)
@@ -235,7 +235,7 @@ static void remark(struct progress *p, const struct rec_job *job, uint64_t space
                       (unsigned long long)t->busy);
 }
 
-/* ---- following ------------------------------------------------------------------------------------------------------------------------------ */
+/* ---- following -------------------------------------------------------------------------------------------------- */
 
 static void follower_start(struct follower *f)
 {
@@ -316,7 +316,7 @@ int job_watch(struct cli *cli, struct curvine *cv, struct job_record *record)
     return follower_end(&f, follow(&f), UINT64_MAX);
 }
 
-/* ---- starting --------------------------------------------------------------------------------------------------------------------------------- */
+/* ---- starting --------------------------------------------------------------------------------------------------- */
 
 static enum job_wish on_tick(void *arg, const struct rec_job *now)
 {
@@ -326,7 +326,7 @@ static enum job_wish on_tick(void *arg, const struct rec_job *now)
 
 static int refuse(struct job_order *o, struct curvine *cv, int r)
 {
-    struct job_record begun cleanup(job_record_fini) = {0};
+    struct job_record begun cleanup(job_record_fini) = {};
     if (o->job.id)
         (void)job_change(cv, o->job.id, job_cancel, 0, &begun);
     const char *hint =
@@ -352,7 +352,7 @@ static int say_detached(struct job_order *o)
 
 int job_start(struct job_order *o, struct curvine *cv, const struct cluster_map *map)
 {
-    struct job_record record cleanup(job_record_fini) = {0};
+    struct job_record record cleanup(job_record_fini) = {};
     struct follower f = {.cli = o->cli, .cv = cv, .record = &record, .owner = true};
     const bool here = !o->detach && !(o->job.flags & JOB_TWO_ENDS);
     static char name[128] = "cv on ";

@@ -17,7 +17,7 @@
 
 #define LIST_BYTES_MAX (256u << 20)
 
-/* ---- lists ---------------------------------------------------------------------------------------------------------------------------- */
+/* ---- lists ------------------------------------------------------------------------------------------------------ */
 
 static int read_whole(const char *file, struct buf *ret)
 {
@@ -28,7 +28,7 @@ static int read_whole(const char *file, struct buf *ret)
 /* Reads the entries of the list file, and ends each with a zero. */
 static int read_entries(struct job_order *o, struct buf *ret)
 {
-    struct buf raw cleanup(buf_fini) = {0};
+    struct buf raw cleanup(buf_fini) = {};
     char why[200];
     uint32_t line;
     int r = read_whole(o->list_file, o->null ? ret : &raw);
@@ -110,7 +110,7 @@ static void keep_entry(void *entry)
 /* Adds the paths of the list file in their order. A repeated entry counts once. */
 static int add_list(struct job_order *o, const char *base)
 {
-    struct buf entries cleanup(buf_fini) = {0};
+    struct buf entries cleanup(buf_fini) = {};
     struct list_reader l = {.base = base};
     void *seen = NULL;
     int status = read_entries(o, &entries);
@@ -130,7 +130,7 @@ static int add_list(struct job_order *o, const char *base)
     return status == CLI_OK && !o->paths.count ? cli_usage(o->cli, "the list '%s' has no paths", o->list_file) : status;
 }
 
-/* ---- two ends ------------------------------------------------------------------------------------------------------------------------- */
+/* ---- two ends --------------------------------------------------------------------------------------------------- */
 
 static bool is_uri(const char *place)
 {
@@ -144,7 +144,7 @@ static const char *const param_flags[] = {
  * precedence over those given for both. */
 static int read_store(struct job_order *o, struct job_order_end *e, const char *uri, struct wire_list *ret_params)
 {
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     char scheme[16], why[600] = "the URI is too long";
     int r = snprintf(e->place, sizeof(e->place), "%s", uri) < (int)sizeof(e->place) ? 0 : -EINVAL;
     r = r ? r : attachment_uri_check(uri, scheme, sizeof(scheme), why, sizeof(why));
@@ -251,7 +251,7 @@ static bool is_reached(const struct job_order *o, const struct rec_attachment *m
 
 int job_places_check(struct job_order *o, struct curvine *cv)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     char from_uri[JOB_PATH_SIZE], to_uri[JOB_PATH_SIZE];
     if (!(o->job.flags & JOB_TWO_ENDS) || o->job.kind == JOB_VERIFY)
@@ -272,7 +272,7 @@ int job_places_check(struct job_order *o, struct curvine *cv)
     return CLI_OK;
 }
 
-/* ---- one end ---------------------------------------------------------------------------------------------------------------------------- */
+/* ---- one end ---------------------------------------------------------------------------------------------------- */
 
 static int read_paths(struct job_order *o)
 {

@@ -73,7 +73,7 @@ static int count_once(const struct check *w, unsigned i, const struct held *sum,
  * them may have a copy. */
 static int query_held(const struct check *w, struct held *sums)
 {
-    uint64_t owners[PRESENCE_MAX] = {0}, lacking[PRESENCE_MAX];
+    uint64_t owners[PRESENCE_MAX] = {}, lacking[PRESENCE_MAX];
     struct held all[PRESENCE_MAX];
     unsigned n = 0;
     for (unsigned i = 0; i < w->n; i++)

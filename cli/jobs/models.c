@@ -67,7 +67,7 @@ static bool is_whole_hub(const struct rec_attachment *a)
  * this one repository ranks above one of the whole hub (hf://). */
 static int rank_of(const struct rec_attachment *a, const struct model *m)
 {
-    struct buf allowed cleanup(buf_fini) = {0};
+    struct buf allowed cleanup(buf_fini) = {};
     struct model its;
     ufs_print(&allowed, TEXT_FMT, TEXT_ARG(attachment_stored_value(a, "allow")));
     if (is_whole_hub(a))
@@ -111,7 +111,7 @@ static int find_attachment(struct job_order *o, const char *argument, const stru
 static int resolve_revision(struct job_order *o, const char *folder, struct text revision,
                             char commit[HUB_COMMIT_DIGITS + 1])
 {
-    struct buf path cleanup(buf_fini) = {0};
+    struct buf path cleanup(buf_fini) = {};
     struct curvine_file *ref = NULL;
     struct curvine_attr attr;
     int64_t r = 0;
@@ -137,7 +137,7 @@ static int resolve_revision(struct job_order *o, const char *folder, struct text
  * so a failure is ignored. */
 static void fetch_record(struct job_order *o, struct text top, const char *folder, const char *commit)
 {
-    struct buf path cleanup(buf_fini) = {0};
+    struct buf path cleanup(buf_fini) = {};
     struct curvine_file *record = NULL;
     ufs_print(&path, TEXT_FMT "/" HUB_RECORDS_FOLDER "/%s@%s", TEXT_ARG(top), folder, commit);
     if (curvine_file_open(o->hub.cv, ufs_string(&path), O_RDONLY, 0, &record) < 0)
@@ -157,8 +157,8 @@ static bool frees_or_unpins(const struct job_order *o)
  * may have moved since the model was loaded. */
 int model_add(struct job_order *o, const char *argument)
 {
-    struct buf path cleanup(buf_fini) = {0}, folder cleanup(buf_fini) = {0};
-    struct rec_attachment a = {0};
+    struct buf path cleanup(buf_fini) = {}, folder cleanup(buf_fini) = {};
+    struct rec_attachment a = {};
     struct model m;
     struct curvine_place place;
     char commit[HUB_COMMIT_DIGITS + 1];
@@ -215,7 +215,7 @@ int model_check_others(struct job_order *o)
 
 static bool has_commit(struct curvine *cv, const char *folder)
 {
-    struct buf path cleanup(buf_fini) = {0};
+    struct buf path cleanup(buf_fini) = {};
     struct curvine_attr attr;
     ufs_print(&path, "%s/snapshots", folder);
     if (curvine_stat(cv, ufs_string(&path), 0, &attr) < 0)
@@ -226,7 +226,7 @@ static bool has_commit(struct curvine *cv, const char *folder)
 
 int model_fill_folder(struct job_order *o, const char *path)
 {
-    struct buf folder cleanup(buf_fini) = {0};
+    struct buf folder cleanup(buf_fini) = {};
     char commit[HUB_COMMIT_DIGITS + 1];
     if (frees_or_unpins(o) || !(strstr(path, "/models--") || strstr(path, "/datasets--")))
         return CLI_OK;

@@ -24,7 +24,7 @@ static int find_dir(struct cli *cli, char *dir, size_t size)
     return r < 0 ? cli_fail(cli, r, "say which: --dir DIR", "directory") : CLI_OK;
 }
 
-/* ---- up ---------------------------------------------------------------------------------------------------------------------- */
+/* ---- up --------------------------------------------------------------------------------------------------------- */
 
 int cmd_local_up(struct cli *cli, int argc, char **argv)
 {
@@ -54,7 +54,7 @@ int cmd_local_up(struct cli *cli, int argc, char **argv)
     return gateway ? local_show_gateway(cli, dir) : CLI_OK;
 }
 
-/* ---- down -------------------------------------------------------------------------------------------------------------------- */
+/* ---- down ------------------------------------------------------------------------------------------------------- */
 
 static int unmount_all(struct cli *cli, const char *dir, enum unmount_how how)
 {
@@ -102,13 +102,13 @@ int cmd_local_down(struct cli *cli, int argc, char **argv)
     return local_stop(cli, dir);
 }
 
-/* ---- status ------------------------------------------------------------------------------------------------------------------ */
+/* ---- status ----------------------------------------------------------------------------------------------------- */
 
 /* Reads a process's resident bytes and uptime from /proc. */
 static bool process_facts(pid_t pid, uint64_t *rss, uint64_t *uptime_ms)
 {
     char path[64];
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     unsigned long long pages = 0, start = 0;
     snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
     const char *p = file_read_whole(path, 4096, &text) == 0 ? strrchr((const char *)text.p, ')') : NULL;

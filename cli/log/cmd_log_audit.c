@@ -20,7 +20,7 @@ static const char *member(const json_t *line, const char *name)
 /* Returns the time of an audit line, or 0 if the line is truncated. */
 static uint64_t time_of(const json_t *line)
 {
-    struct tm tm = {0};
+    struct tm tm = {};
     const char *time = member(line, "time"), *fraction = time ? strptime(time, "%Y-%m-%dT%H:%M:%S.", &tm) : NULL;
     return fraction ? (uint64_t)timegm(&tm) * NS_PER_S + strtoull(fraction, NULL, 10) : 0;
 }
@@ -34,7 +34,7 @@ static int read_audit(struct cli *cli, struct log_view *v, struct query_client *
                          .desc = msg_audit_log_desc(),
                          .message = &m,
                          .deadline_ns = clock_ns() + cli_timeout_ms(cli, REQUEST_MS) * NS_PER_MS};
-    struct msg_audit_log_response a = {0};
+    struct msg_audit_log_response a = {};
     question_start(query_client, &q);
     question_wait(&q);
     int r = q.result < 0 ? q.result : msg_audit_log_response_decode(q.body.p, q.body.n, &a);

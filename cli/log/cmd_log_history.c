@@ -85,7 +85,7 @@ static int read_stream(struct history *h, struct curvine *cv, enum history_strea
     struct msg_slow_log m = {cli_head(), (uint8_t)stream};
     do {
         struct msg_slow_log_response a;
-        struct buf body = {0};
+        struct buf body = {};
         int r = cli_query(cv, MSG_slow_log, &m, &body, &a) ?: buf_append(&h->bodies, &body, sizeof(body));
         if (r < 0) {
             buf_fini(&body);
@@ -242,7 +242,7 @@ int cmd_log_slow(struct cli *cli, int argc, char **argv)
                                                 {"path", OUT_TEXT},
                                                 {"worker", OUT_TEXT},
                                                 {"store", OUT_TEXT}};
-    struct history h cleanup(history_fini) = {0};
+    struct history h cleanup(history_fini) = {};
     const int status = history_read(cli, &h, argc, argv, HISTORY_SLOW, HISTORY_SLOW);
     if (status != CLI_OK)
         return status;
@@ -271,7 +271,7 @@ int cmd_log_events(struct cli *cli, int argc, char **argv)
                                                 {"skipped", OUT_NUMBER, .wide = true},
                                                 {"code", OUT_TEXT},
                                                 {"text", OUT_TEXT}};
-    struct history h cleanup(history_fini) = {0};
+    struct history h cleanup(history_fini) = {};
     const int status = history_read(cli, &h, argc, argv, HISTORY_EVENTS, HISTORY_LOG_LINES);
     if (status != CLI_OK)
         return status;
@@ -306,7 +306,7 @@ int cmd_log_removed(struct cli *cli, int argc, char **argv)
                                                 {"names", OUT_NUMBER},
                                                 {"path", OUT_TEXT},
                                                 {"new_path", OUT_TEXT}};
-    struct history h cleanup(history_fini) = {0};
+    struct history h cleanup(history_fini) = {};
     const int status = history_read(cli, &h, argc, argv, HISTORY_REMOVALS, HISTORY_REMOVALS);
     if (status != CLI_OK)
         return status;

@@ -24,7 +24,7 @@
 /* Returns whether the path already has an attachment. Then *ret is the exit status, and nothing is left to do. */
 static bool is_attached(struct cli *cli, struct curvine *cv, struct attachment *a, int *ret)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     int r = cli_attachment_list(cv, &body, &list);
     if (r < 0) {
@@ -42,7 +42,7 @@ static bool is_attached(struct cli *cli, struct curvine *cv, struct attachment *
 /* Prints the attachment that overlaps the new one. Returns false if none is known. */
 static bool print_overlap(struct cli *cli, struct curvine *cv, const struct attachment *a)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     struct text path = text_of(a->path);
     if (cli_attachment_list(cv, &body, &list) < 0)
@@ -81,7 +81,7 @@ static void advise_on_directory(struct cli *cli, const char *uri, int r)
 static int query_leader(struct cli *cli, struct curvine *cv, const struct attachment *a, struct buf *body,
                         struct msg_attachment_add_response *ret)
 {
-    struct buf params cleanup(buf_fini) = {0};
+    struct buf params cleanup(buf_fini) = {};
     struct msg_attachment_add m = {
         .head = cli_head(),
         .path = text_of(a->path),
@@ -91,9 +91,9 @@ static int query_leader(struct cli *cli, struct curvine *cv, const struct attach
         .ack_mode = a->ack_mode,
         .takes_host_settings = !a->only_given,
     };
-    struct curvine_text name = {0};
+    struct curvine_text name = {};
     int r = curvine_resolve_parent(cv, a->path, &m.parent, &name);
-    *ret = (struct msg_attachment_add_response){0};
+    *ret = (struct msg_attachment_add_response){};
     body->n = 0;
     if (r == -EBUSY)
         return IS_ROOT;
@@ -135,7 +135,7 @@ static int choose_for_eviction(struct cli *cli, struct attachment *a)
  * The leader's sample of the objects may miss those, and cannot show the ones that are still to come. */
 static int follow_writer(struct cli *cli, struct curvine *cv, struct attachment *a)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     struct store_name ours, theirs;
     if (a->flags & ATTACHMENT_WRITEBACK || attachment_params_value(&a->params, "attributes") ||
@@ -179,7 +179,7 @@ static void request_date(struct curvine *cv, uint64_t inode)
 
 int attachment_add(struct cli *cli, struct curvine *cv, struct attachment *a)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_add_response response;
     int status, r;
     temporary_keys_follow(cli, &a->params);

@@ -106,7 +106,7 @@ static int take_place(struct attachment_params *p, const struct aws_profile *a, 
 
 static int read_profile(struct attachment_params *p, const char *named, bool keys_given, char *why, size_t size)
 {
-    struct aws_profile a cleanup(aws_profile_fini) = {0};
+    struct aws_profile a cleanup(aws_profile_fini) = {};
     int r = aws_profile_read(named ? named : aws_profile_usual(), &a, why, size);
     if (r < 0)
         return r;

@@ -28,7 +28,7 @@ const struct parameter_row parameter_rows[] = {
 #define UFS_PARAM(store, name, value, secret, help) {#store, #name, value, help, secret},
 #include "ufs/ufs_params.def"
 #undef UFS_PARAM
-    {0},
+    {},
 };
 
 static const struct {
@@ -191,25 +191,25 @@ int attachment_params_add(struct attachment_params *p, const char *scheme, const
     }
     const char *expected;
     if (equals[1] &&
-        attachment_writeback_set(&(struct attachment_writeback){0}, name, text_of(equals + 1), &expected) < 0) {
+        attachment_writeback_set(&(struct attachment_writeback){}, name, text_of(equals + 1), &expected) < 0) {
         snprintf(why, size, "%s: expected %s", setting, expected);
         return -EINVAL;
     }
-    if (attachment_cache_set(&(struct attachment_cache){0}, name, text_of(equals + 1), &expected) < 0) {
+    if (attachment_cache_set(&(struct attachment_cache){}, name, text_of(equals + 1), &expected) < 0) {
         snprintf(why, size, "%s: expected %s", setting, expected);
         return -EINVAL;
     }
-    if (store_prices_set(&(struct store_prices){0}, name, text_of(equals + 1)) < 0) {
+    if (store_prices_set(&(struct store_prices){}, name, text_of(equals + 1)) < 0) {
         snprintf(why, size,
                  "%s: expected the like of prices=read:0.0004,write:0.005,download:0 or budget=49.50; see cv help cost",
                  setting);
         return -EINVAL;
     }
-    if (equals[1] && attachment_replicas_set(&(struct attachment_replicas){0}, name, text_of(equals + 1)) < 0) {
+    if (equals[1] && attachment_replicas_set(&(struct attachment_replicas){}, name, text_of(equals + 1)) < 0) {
         snprintf(why, size, "%s: expected %s", setting, text_equal(name, TEXT("copy")) ? "now or later" : "1, 2 or 3");
         return -EINVAL;
     }
-    struct attachment_owner owner = {0};
+    struct attachment_owner owner = {};
     if (equals[1] && attachment_owner_set(&owner, name, text_of(equals + 1)) < 0) {
         snprintf(why, size, "%s: expected %s", setting,
                  text_equal(name, TEXT("umask")) ? "permissions in octal, such as 027"

@@ -27,7 +27,7 @@ bool attachment_same_uri(struct text a, struct text b)
 
 bool attachment_needs_other_path(struct curvine *cv, const char *uri, const char *path, const char *other)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     if (cli_attachment_list(cv, &body, &list) < 0) /* attachment_add() reports this failure */
         return false;
@@ -77,9 +77,9 @@ static int check_mode(struct cli *cli, const struct attachment *a, const struct 
  * read. */
 static int check_keys(struct cli *cli, struct curvine *cv, const struct attachment *a, const struct rec_attachment *m)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_attachment_update q = {.head = cli_head(), .attachment = m->attachment, .flags = ATTACHMENT_CHECK};
-    struct msg_attachment_update_response response = {0};
+    struct msg_attachment_update_response response = {};
     if (client_query(cv, MSG_attachment_update, msg_attachment_update_desc(), &q,
                      cli_timeout_ms(cli, ATTACHMENT_REQUEST_MS), &body) < 0 ||
         msg_attachment_update_response_decode(body.p, body.n, &response) < 0)
@@ -131,7 +131,7 @@ static void print_surplus(struct cli *cli, const struct attachment *a, const str
  * others have attached does not change their credentials. */
 int attachment_reuse(struct cli *cli, struct curvine *cv, struct attachment *a, const struct rec_attachment *m)
 {
-    struct attachment_params p = {0};
+    struct attachment_params p = {};
     bool ignored = false;
     memcpy(p.twice, a->params.twice, sizeof(p.twice));
     for (uint32_t i = 0; i < a->params.n; i++) {

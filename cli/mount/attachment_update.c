@@ -38,7 +38,7 @@ int attachment_ack_parse(const char *name, uint8_t *ret)
 
 int attachment_set_ack(struct cli *cli, struct curvine *cv, const char *path, uint8_t ack)
 {
-    struct buf body cleanup(buf_fini) = {0}, none cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {}, none cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     int r = cli_attachment_list(cv, &body, &list);
     if (r < 0)
@@ -85,7 +85,7 @@ int attachment_check_writeback_params(struct cli *cli, const struct attachment_p
 {
     for (uint32_t i = 0; i < p->n && !(flags & ATTACHMENT_WRITEBACK); i++)
         if (strcmp(p->name[i], "attributes") != 0 && /* every attachment can read attributes */
-            attachment_writeback_set(&(struct attachment_writeback){0}, text_of(p->name[i]), text_of(p->value[i]),
+            attachment_writeback_set(&(struct attachment_writeback){}, text_of(p->name[i]), text_of(p->value[i]),
                                      NULL) > 0)
             return cli_usage(cli, "%s needs an attachment that writes back: --rw or --mode fs", p->name[i]);
     return CLI_OK;
@@ -204,9 +204,9 @@ static int send_update(struct cli *cli, struct curvine *cv, const struct rec_att
                         "freeze the bucket with that parameter at another path, or cv thaw this one first",
                         "change %s of ':" TEXT_FMT "': its files keep what they had when they were listed",
                         needs_listing(m, p), TEXT_ARG(m->path));
-    struct buf texts cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {}, body cleanup(buf_fini) = {};
     struct msg_attachment_update q = {.head = cli_head(), .attachment = m->attachment, .flags = flags};
-    struct msg_attachment_update_response response = {0};
+    struct msg_attachment_update_response response = {};
     int r = changes_of(m, p, &texts, &q.params);
     if (cli->form == OUT_TABLE)
         attachment_params_print_sources(p);
@@ -243,7 +243,7 @@ int attachment_update(struct cli *cli, struct curvine *cv, const struct rec_atta
                       const struct attachment_params *p, uint32_t flags, bool *ret_changed)
 {
     const char *from = attachment_moved_by(m, p, false);
-    struct attachment_params sent = {0};
+    struct attachment_params sent = {};
     if (from) {
         cli_say(cli,
                 "cv %s: %s names another service or account than :" TEXT_FMT " has; nothing was changed\n"

@@ -154,7 +154,7 @@ static bool has_partial(const struct msg_costs_response *a)
 int cmd_cost(struct cli *cli, int argc, char **argv)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_costs question = {cli_flag(cli, "last-month") != NULL, cli_flag(cli, "teams") != NULL, cli_head()};
     const bool sizes = cli_flag(cli, "sizes");
     struct msg_costs_response response;

@@ -34,12 +34,12 @@
 #include "wire/freeze.h"
 #include "wire/meta_flags.h"
 
-/* ---- list ----------------------------------------------------------------------------------------------------------------- */
+/* ---- list ------------------------------------------------------------------------------------------------------- */
 
 /* Adds the cell with the cache parameters, such as "tier=MEM,SSD ttl=1d". */
 static void add_caching(struct out *o, const struct wire_list *params)
 {
-    struct buf words cleanup(buf_fini) = {0};
+    struct buf words cleanup(buf_fini) = {};
     rec_for_each (attachment_param, p, params)
         if (attachment_is_cache_param(p.name) && p.value.n)
             (void)buf_printf(&words, "%s" TEXT_FMT "=" TEXT_FMT, words.n ? " " : "", TEXT_ARG(p.name),
@@ -64,7 +64,7 @@ static const char *released_mode_name(uint8_t mode)
 static int list_attached(struct cli *cli, struct out *o)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     int status = cli_connect(cli, &cv);
     if (status != CLI_OK)
@@ -193,7 +193,7 @@ static int list_attachments(struct cli *cli)
     return status != CLI_OK ? status : attached;
 }
 
-/* ---- attach, mount ------------------------------------------------------------------------------------------------------------ */
+/* ---- attach, mount ---------------------------------------------------------------------------------------------- */
 
 struct wish {
     const char *uri, *path, *point; /* the store, its path in the namespace, and the mount point; NULL: not given */
@@ -269,7 +269,7 @@ static int parse_arguments(struct cli *cli, int n, char **arguments, struct wish
 
 static int read_flags(struct cli *cli, struct wish *w)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     char why[256];
     for_each_flag (f, cli, "mode") {
         int r = parse_mode(f->value, w);
@@ -474,7 +474,7 @@ int cmd_mount(struct cli *cli, int argc, char **argv)
                      .mode_given = cli_flag(cli, "mode rw"),
                      .ack_given = cli_flag(cli, "ack-mode"),
                      .params_given = cli_flag(cli, "param param-file")};
-    struct attachment a = {0};
+    struct attachment a = {};
     int status = read_flags(cli, &w);
     if (status == CLI_OK && argc == 0)
         status = cli_flag(cli, "mode rw ack-mode param check") ? cli_usage(cli, "mount what?") : list_attachments(cli);

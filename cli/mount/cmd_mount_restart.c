@@ -60,7 +60,7 @@ static int request_restart(const struct restarting *t, pid_t pid, struct supervi
 
 static int restart(struct restarting *t, const char *point)
 {
-    struct supervisor_message m = {0};
+    struct supervisor_message m = {};
     pid_t pid = mounts_server(point, NULL, NULL, 0);
     if (!pid)
         return cli_fail(t->cli, -ENOTCONN, "the same cv mount brings it back", "no cv-fuse serves '%s'", point);

@@ -57,7 +57,7 @@ static int print_parameters(struct cli *cli, const struct rec_attachment *m)
 int cmd_mount_show(struct cli *cli, int argc, char **argv)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     char path[4096];
     if (argc != 1)

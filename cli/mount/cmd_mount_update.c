@@ -107,7 +107,7 @@ static struct text without_final_slashes(struct text t)
 static int update(struct cli *cli, const struct wish *w, struct attachment_params *p)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     const struct text path = without_final_slashes(text_of(w->path));
     const char *uri = cli_value(cli, "uri");
@@ -145,7 +145,7 @@ static int update(struct cli *cli, const struct wish *w, struct attachment_param
 int cmd_mount_update(struct cli *cli, int argc, char **argv)
 {
     struct wish w = {.check = cli_flag(cli, "check"), .ack_given = cli_flag(cli, "ack-mode")};
-    struct attachment_params params = {0};
+    struct attachment_params params = {};
     int status = read_wish(cli, argc, argv, &w) ?: update(cli, &w, &params);
     attachment_params_fini(&params);
     return status;

@@ -28,11 +28,11 @@
 #define UNMOUNT_MS 30000
 #define POLL_MS    2000 /* a cv-fuse that takes longer to exit may still serve another mount namespace */
 
-/* ---- unmounting on this host ------------------------------------------------------------------------------------- */
+/* ---- unmounting on this host ------------------------------------------------------------------------------------ */
 
 static int report_busy(struct cli *cli, const char *point)
 {
-    struct buf holders cleanup(buf_fini) = {0};
+    struct buf holders cleanup(buf_fini) = {};
     unsigned n = mounts_holders(point, &holders);
     print_text(stderr, "cv %s: '%s' is in use", cli->command->name, point);
     if (n)
@@ -201,7 +201,7 @@ static int unmount_directory(struct cli *cli, const char *directory, enum unmoun
                    m.type, SHELL(point));
         return CLI_FAILED;
     }
-    struct served served = {0};
+    struct served served = {};
     served.pid = mounts_server(point, served.path, NULL, sizeof(served.path));
     process_each(note_cluster, &served);
     int status = wait ? sync_flush(cli, point, 0) : CLI_OK;
@@ -217,7 +217,7 @@ static int unmount_directory(struct cli *cli, const char *directory, enum unmoun
     return status;
 }
 
-/* ---- detaching --------------------------------------------------------------------------------------------------- */
+/* ---- detaching -------------------------------------------------------------------------------------------------- */
 
 struct detaching {
     struct cli *cli;
@@ -274,8 +274,8 @@ static int remove_attachment(struct cli *cli, struct curvine *cv, const struct r
 {
     struct msg_attachment_remove m = {
         .head = cli_head(), .attachment = attachment->attachment, .flags = force ? ATTACHMENT_FORCE : 0};
-    struct msg_attachment_remove_response response = {0};
-    struct buf body cleanup(buf_fini) = {0};
+    struct msg_attachment_remove_response response = {};
+    struct buf body cleanup(buf_fini) = {};
     int r = client_query(cv, MSG_attachment_remove, msg_attachment_remove_desc(), &m, cli_timeout_ms(cli, DETACH_MS),
                          &body);
     if (r == 0)
@@ -312,7 +312,7 @@ static int save_all(struct cli *cli, struct curvine *cv, const struct rec_attach
 {
     /* First check the caller's rights, by requesting the removal of attachment 0, which never exists. */
     const struct msg_attachment_remove none = {.head = cli_head()};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     int r = client_query(cv, MSG_attachment_remove, msg_attachment_remove_desc(), &none, 0, &body);
     if (r < 0 && r != -ENOENT && r != -CV_OUTSIDE_SUBTREE)
         return cli_fail(cli, r, NULL, "detach %s", argument);
@@ -342,7 +342,7 @@ static int detach(struct cli *cli, const char *argument, bool force, bool yes, b
 {
     const char *path = argument + 1;
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     size_t n = strlen(path);
     int status = cli_connect(cli, &cv);

@@ -33,10 +33,10 @@ static bool is_known(const struct curve *c)
 /* Sums the workers' curves of hit ratio by cache size. Returns how many workers of the cluster have given no curve. */
 static unsigned add_up(struct cli *cli, struct curvine *cv, const struct cluster_map *map, struct curve *c)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     unsigned missing = 0;
     for (const struct rec_worker *w = map->workers; w < map->workers + map->count; w++) {
-        struct msg_volume_list_response a = {0};
+        struct msg_volume_list_response a = {};
         const int r = volumes_query(cv, w, &body, &a);
         if (!a.curve.points.count && (w->up || w->in)) {
             cli_say(cli, "cv cost: the curve leaves out the worker " TEXT_FMT ": %s\n", TEXT_ARG(w->address),
@@ -60,7 +60,7 @@ static unsigned add_up(struct cli *cli, struct curvine *cv, const struct cluster
 static void add_served(struct curvine *cv, struct curve *c)
 {
     const struct msg_costs request = {.head = cli_head()};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_costs_response response;
     if (cli_query(cv, MSG_costs, &request, &body, &response) < 0)
         return;
@@ -161,9 +161,9 @@ static int print(struct cli *cli, const struct curve *c, struct buf *advice)
 
 int cost_sizes_show(struct cli *cli, struct curvine *cv)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
-    struct buf advice cleanup(buf_fini) = {0};
-    struct curve c = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
+    struct buf advice cleanup(buf_fini) = {};
+    struct curve c = {};
     int r = cli_worker_space(cli, cv, &map);
     const unsigned missing = r < 0 ? 0 : add_up(cli, cv, &map, &c);
     if (r < 0 || (r = advise(&c, &advice) ?: buf_printf(&advice, "\n")) < 0)

@@ -65,7 +65,7 @@ int launch_set_variables(const struct buf *launch)
 
 bool launch_has_started(const struct buf *launch, pid_t pid)
 {
-    struct buf line cleanup(buf_fini) = {0};
+    struct buf line cleanup(buf_fini) = {};
     const char *argv[LAUNCH_ARGUMENTS_MAX];
     char path[64];
     snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
@@ -115,7 +115,7 @@ int launch_each(const char *dir, void (*each)(const struct buf *launch, void *ar
         return errno == ENOENT ? 0 : -errno;
     int r = 0;
     for (int i = 0; i < n; i++) {
-        struct buf launch cleanup(buf_fini) = {0};
+        struct buf launch cleanup(buf_fini) = {};
         snprintf(path, sizeof(path), "%s/mounts/%s", dir, names[i]->d_name);
         if ((r = r ?: file_read_whole(path, BYTES_MAX, &launch)) == 0)
             each(&launch, arg);

@@ -96,7 +96,7 @@ static int launch_of(struct cli *cli, const struct host_mounting *m, const char 
     return r < 0 ? cli_fail(cli, r, NULL, "mount :%s", m->path) : CLI_OK;
 }
 
-/* ---- checks before mounting -------------------------------------------------------------------------------------- */
+/* ---- checks before mounting ------------------------------------------------------------------------------------- */
 
 static bool is_empty(const char *dir)
 {
@@ -162,7 +162,7 @@ static bool is_dead(const char *point)
  * removes it. So is a running mount with the same command line. */
 static int check_mounted(struct cli *cli, struct host_mounting *m, const struct host_mount *there, const char *point)
 {
-    struct buf launch cleanup(buf_fini) = {0};
+    struct buf launch cleanup(buf_fini) = {};
     pid_t pid = there->ours ? mounts_server(point, NULL, NULL, 0) : 0;
     if (there->ours && is_dead(point)) {
         print_text(stderr, "the cv-fuse of '%s' died: mounting it again\n", point);
@@ -239,7 +239,7 @@ int mount_await_cluster(struct cli *cli, const struct host_mounting *m, const ch
     return status;
 }
 
-/* ---- mounting --------------------------------------------------------------------------------------------------------- */
+/* ---- mounting --------------------------------------------------------------------------------------------------- */
 
 static int make_dirs(const char *path)
 {
@@ -313,7 +313,7 @@ static int keep_mount(struct cli *cli, const struct host_mounting *m, const char
 
 int mount_here(struct cli *cli, const struct host_mounting *m, const char *point)
 {
-    struct buf launch cleanup(buf_fini) = {0};
+    struct buf launch cleanup(buf_fini) = {};
     const char *argv[LAUNCH_ARGUMENTS_MAX];
     char dir[LOCAL_DIR_MAX + 1];
     if (m->server)
@@ -363,7 +363,7 @@ static void restore(const struct buf *launch, void *arg)
 int mounts_restore(struct cli *cli, const char *dir, bool only_prints)
 {
     struct restoring x = {cli, only_prints};
-    struct buf own cleanup(buf_fini) = {0};
+    struct buf own cleanup(buf_fini) = {};
     int r = launch_make((const char *const[]){NULL}, &own);
     if (r == 0) {
         const int restored = launch_each(dir, restore, &x);

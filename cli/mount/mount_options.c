@@ -217,5 +217,5 @@ void mount_options_fini(struct mount_options *o)
     for (unsigned i = 0; i < o->n_sets; i++)
         free(o->sets[i]);
     free(o->copy);
-    *o = (struct mount_options){0};
+    *o = (struct mount_options){};
 }

@@ -14,7 +14,7 @@
 
 #define FILE_MAX (1u << 20)
 
-/* ---- characters ------------------------------------------------------------------------------------------------------------------ */
+/* ---- characters ------------------------------------------------------------------------------------------------- */
 
 static int put_character(struct buf *to, uint32_t c)
 {
@@ -62,7 +62,7 @@ static int to_utf8(struct buf *b)
 {
     static const uint8_t utf8[] = {0xef, 0xbb, 0xbf};
     const uint8_t *p = b->p;
-    struct buf out = {0};
+    struct buf out = {};
     if (b->n >= 3 && memcmp(p, utf8, 3) == 0) {
         memmove(b->p, p + 3, b->n - 3);
         b->n -= 3;
@@ -103,7 +103,7 @@ int param_file_read(const char *file, struct buf *ret, char *why, size_t size)
     return r;
 }
 
-/* ---- lines -------------------------------------------------------------------------------------------------------------------------- */
+/* ---- lines ------------------------------------------------------------------------------------------------------ */
 
 static char *skip_blanks(char *p)
 {

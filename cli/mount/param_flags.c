@@ -9,7 +9,7 @@
 static int add_setting(struct attachment_params *p, const struct cli *cli, const char *scheme, const struct flag *f,
                        char *why, size_t size)
 {
-    struct buf named cleanup(buf_fini) = {0};
+    struct buf named cleanup(buf_fini) = {};
     /* Of a repeated flag such as --tier, take the last value. Of repeated --param, the first one wins. */
     if (f->row->parameter && buf_printf(&named, "%s=%s", f->row->parameter, cli_value(cli, f->row->name)) < 0) {
         snprintf(why, size, "out of memory");

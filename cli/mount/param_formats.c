@@ -88,7 +88,7 @@ static const struct synonym *synonym_of(const char *name, size_t n)
 
 static int add_value(struct reader *x, struct attachment_params *to, const char *name, const char *value)
 {
-    struct buf setting cleanup(ufs_wipe) = {0};
+    struct buf setting cleanup(ufs_wipe) = {};
     if (!name || !value || !*value)
         return 0;
     ufs_print(&setting, "%s=%s", name, value);
@@ -151,9 +151,9 @@ static int add_profile(struct reader *x, const char *text)
         [AWS_SETTING_REGION] = "region",
         [AWS_SETTING_CA_FILE] = "ca_file",
     };
-    struct aws_profile a cleanup(aws_profile_fini) = {0};
-    struct buf plain cleanup(ufs_wipe) = {0};
-    int r = utf8_read((const uint8_t *)text, strlen(text), &plain, &(uint32_t){0}, x->why, sizeof(x->why));
+    struct aws_profile a cleanup(aws_profile_fini) = {};
+    struct buf plain cleanup(ufs_wipe) = {};
+    int r = utf8_read((const uint8_t *)text, strlen(text), &plain, &(uint32_t){}, x->why, sizeof(x->why));
     if (r < 0)
         return r;
     text = ufs_string(&plain);
@@ -263,7 +263,7 @@ static char *after_comments(char *text)
 
 int attachment_params_read(struct attachment_params *p, const char *scheme, const char *file, char *why, size_t size)
 {
-    struct buf text cleanup(ufs_wipe) = {0};
+    struct buf text cleanup(ufs_wipe) = {};
     struct reader x cleanup(reader_fini) = {p, .scheme = scheme, .file = file};
     unsigned line = 0;
     int r = param_file_read(file, &text, why, size);

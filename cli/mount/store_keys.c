@@ -113,7 +113,7 @@ static int take_hub_token_file(struct attachment_params *p)
                                             {"HF_HOME", "/token"},
                                             {"XDG_CACHE_HOME", "/huggingface/token"},
                                             {"HOME", "/.cache/huggingface/token"}};
-    struct buf text cleanup(ufs_wipe) = {0};
+    struct buf text cleanup(ufs_wipe) = {};
     size_t i = 0;
     while (i < array_size(places) && !*keys_environment(places[i][0]))
         i++;

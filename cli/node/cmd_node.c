@@ -48,7 +48,7 @@ static void node_fini(struct node *n)
     curvine_close(n->cv);
 }
 
-/* ---- finding the worker ------------------------------------------------------------------------------------------ */
+/* ---- finding the worker ----------------------------------------------------------------------------------------- */
 
 static bool is_id(const char *name)
 {
@@ -83,7 +83,7 @@ static bool is_listed(const struct cluster_map *map, uint64_t worker)
 /* Returns whether the name refers to a worker that a restore has removed. */
 static bool find_former(struct node *n, struct rec_worker *ret)
 {
-    struct wire_list all = {0};
+    struct wire_list all = {};
     (void)cli_record_list(n->cv, RECORD_NODE, &n->records, &all);
     rec_for_each (record, r, &all)
         if (r.key.n == WORKER_KEY_BYTES && r.key.p[0] == WORKER_KEY_FORMER &&
@@ -133,7 +133,7 @@ static int find_worker(struct node *n, enum worker_duty duty)
     return CLI_FAILED;
 }
 
-/* ---- steps -------------------------------------------------------------------------------------------------------------- */
+/* ---- steps ------------------------------------------------------------------------------------------------------ */
 
 static int fail(struct node *n, int r, const char *verb)
 {
@@ -145,9 +145,9 @@ static int fail(struct node *n, int r, const char *verb)
 
 static int set_duty(struct node *n, enum worker_duty duty)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_worker_duty m = {.head = cli_head(), .worker = n->worker.worker, .duty = duty};
-    struct msg_worker_duty_response a = {0};
+    struct msg_worker_duty_response a = {};
     int r = client_query(n->cv, MSG_worker_duty, msg_worker_duty_desc(), &m, 0, &body);
     if (r == 0)
         r = msg_worker_duty_response_decode(body.p, body.n, &a);
@@ -294,7 +294,7 @@ static int forget_former(const struct node *n)
     return print(n, n->dry_run ? "unchanged" : "removed");
 }
 
-/* ---- commands ----------------------------------------------------------------------------------------------------------- */
+/* ---- commands --------------------------------------------------------------------------------------------------- */
 
 static int change(struct node *n, enum worker_duty duty)
 {
@@ -315,7 +315,7 @@ static int change(struct node *n, enum worker_duty duty)
 /* Finds a NODE record: the maintenance record, or that of a gateway with this name. */
 static bool find_record(const struct node *n, bool of_gateway, struct buf *body, struct rec_record *ret)
 {
-    struct wire_list all = {0};
+    struct wire_list all = {};
     (void)cli_record_list(n->cv, RECORD_NODE, body, &all); /* ignore an error: the next request reports it */
     rec_for_each (record, r, &all) {
         *ret = r;
@@ -373,7 +373,7 @@ static int run(struct cli *cli, int argc, char **argv, enum worker_duty duty)
     if (argc != 1 || !*argv[0])
         return cli_usage(cli, "which worker? Give its host, address or id, as cv fs df -o wide shows them");
     n.name = argv[0];
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct rec_record record;
     bool done = false;
     int status = cli_connect(cli, &n.cv);

@@ -13,7 +13,7 @@ static bool is_this_command(const struct rec_client_info *c)
 
 static int evict(struct curvine *cv, const struct rec_client_info *c)
 {
-    struct buf none cleanup(buf_fini) = {0};
+    struct buf none cleanup(buf_fini) = {};
     char name[300];
     snprintf(name, sizeof(name), TEXT_FMT ":%u", TEXT_ARG(c->host), c->pid);
     int r = cli_query(cv, MSG_evict, &(struct msg_evict){cli_head(), c->session, text_of(name)}, &none, NULL);
@@ -26,9 +26,9 @@ int cmd_node_evict(struct cli *cli, int argc, char **argv)
                                                 {"pid", OUT_NUMBER},       {"program", OUT_TEXT},
                                                 {"mount_point", OUT_TEXT}, {"open_files", OUT_NUMBER}};
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct out *o cleanup(out_free_p) = out_table(columns, array_size(columns));
-    struct msg_clients_response a = {0};
+    struct msg_clients_response a = {};
     bool dry_run = cli_flag(cli, "dry-run"), any = false;
     int status = argc == 1 ? cli_connect(cli, &cv) : cli_usage(cli, "which client? cv top mounts lists them");
     if (status != CLI_OK)

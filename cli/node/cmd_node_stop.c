@@ -96,8 +96,8 @@ static int count_frozen(const struct node_set *s, bool force, struct verdict *v)
 
 static int count_files(const struct node_set *s, struct verdict *v)
 {
-    struct buf stopped cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
-    struct msg_stop_check_response page = {0};
+    struct buf stopped cleanup(buf_fini) = {}, body cleanup(buf_fini) = {};
+    struct msg_stop_check_response page = {};
     uint64_t last = 0;
     node_set_for_each (n, s) {
         uint8_t id[sizeof(n->id)];
@@ -128,7 +128,7 @@ static int check_stop(struct node_set *s, char **names, bool force, struct verdi
             status = cli_fail(s->cli, -ENOENT, "cv node list", "find a node named '%s'", *names);
     if (status != CLI_OK)
         return status;
-    *ret = (struct verdict){0};
+    *ret = (struct verdict){};
     count_nodes(s, ret);
     int r = ret->stops_worker ? count_files(s, ret) ?: count_frozen(s, force, ret) : 0;
     return r < 0 ? cli_fail(s->cli, r, NULL, "look for the replicas") : CLI_OK;
@@ -183,14 +183,14 @@ static int print_verdict(const struct node_set *s, const struct verdict *v)
 int cmd_node_ok_to_stop(struct cli *cli, int argc, char **argv)
 {
     struct node_set s cleanup(node_set_fini) = {cli};
-    struct verdict v = {0};
+    struct verdict v = {};
     return check_stop(&s, argv, false, &v) ?: print_verdict(&s, &v);
 }
 
 int cmd_node_maintain(struct cli *cli, int argc, char **argv)
 {
     struct node_set s cleanup(node_set_fini) = {cli};
-    struct verdict v = {0};
+    struct verdict v = {};
     uint64_t ms = cli_number(cli, "for", DEFAULT_MS), until_ns = 0;
     const bool force = cli_flag(cli, "force");
     int r = -CV_CONFLICT;

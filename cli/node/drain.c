@@ -29,11 +29,11 @@ typedef int block_fn(void *arg, const struct rec_drain_block *b, bool first_of_f
 
 static int each_block(struct curvine *cv, uint64_t worker, block_fn *each, void *arg)
 {
-    struct buf cursor cleanup(buf_fini) = {0};
+    struct buf cursor cleanup(buf_fini) = {};
     uint64_t inode = 0;
     int r;
     do {
-        struct buf body cleanup(buf_fini) = {0};
+        struct buf body cleanup(buf_fini) = {};
         struct msg_worker_blocks m = {
             .head = cli_head(), .worker = worker, .from = {(char *)cursor.p, (uint32_t)cursor.n}};
         struct msg_worker_blocks_response a;
@@ -64,7 +64,7 @@ static int count_block(void *arg, const struct rec_drain_block *b, bool first_of
 
 int drain_count(struct curvine *cv, uint64_t worker, struct drain_count *ret)
 {
-    *ret = (struct drain_count){0};
+    *ret = (struct drain_count){};
     return each_block(cv, worker, count_block, ret);
 }
 
@@ -93,7 +93,7 @@ int drain_give_up(struct curvine *cv, uint64_t worker, uint64_t *ret_saved)
     return r;
 }
 
-/* ---- following the drain ----------------------------------------------------------------------------------------- */
+/* ---- following the drain ---------------------------------------------------------------------------------------- */
 
 struct drain {
     struct curvine *cv;
@@ -125,7 +125,7 @@ static int visit_block(void *arg, const struct rec_drain_block *b, bool first_of
 static int poll_drain(struct drain *d, const struct drain_count *expected)
 {
     const struct drain_count before = d->left;
-    d->left = (struct drain_count){0};
+    d->left = (struct drain_count){};
     d->requested.n = d->inode = 0;
     int r = each_block(d->cv, d->o->worker, visit_block, d);
     if (r < 0)
@@ -167,7 +167,7 @@ static void report_failure(struct drain *d, const struct rec_repair_failure *f, 
  * (d->requested). The other files are judged once these have moved. */
 static int should_give_up(struct drain *d, uint64_t idle_ms)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_repair_status_response a;
     uint32_t open = 0, shown = d->waits_shown;
     int r = cli_repair_status(d->cv, (struct text){(char *)d->requested.p, (uint32_t)d->requested.n}, &body, &a);

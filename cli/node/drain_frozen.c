@@ -36,7 +36,7 @@ static bool is_draining(struct frozen_search *s, uint64_t worker)
 
 static int fill(const struct move *m, const struct block_place *b, uint32_t first, uint32_t count)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_block_fill request = {b->block, first, count, BLOCK_LOAD | (m->file->is_pinned ? BLOCK_PIN : 0)};
     return client_query_worker(m->all->search.cv, b->worker, MSG_block_fill, msg_block_fill_desc(), &request, NULL, 0,
                                BLOCK_MS, &body);
@@ -49,7 +49,7 @@ static int move_block(const struct block_place *b, void *arg)
     const struct move *m = arg;
     const uint32_t chunks = (b->block.base_length + CHUNK - 1) / CHUNK;
     const struct msg_block_verify request = {.block = b->block, .count = chunks};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_block_verify_response a;
     if (interrupted() || !b->worker || b->worker == m->all->worker)
         return interrupted() ? -CV_CANCELLED : -CV_NO_WORKER;
@@ -104,7 +104,7 @@ static int move_files(struct frozen_search *s, const struct frozen_copy *files, 
 
 int drain_frozen(struct cli *cli, struct curvine *cv, uint64_t worker, bool dry_run, struct drain_frozen *ret)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     struct moving m = {{cv, &map, NULL, is_draining, move_files}, cli, worker, dry_run};
     int r = cluster_map_get(cv, &map);
     for (unsigned w = 0; r == 0 && w < map.count; w++) /* compute the owners that blocks will have after the drain */

@@ -88,7 +88,7 @@ static int add_all(struct node_set *s)
 static int read_absences(struct node_set *s)
 {
     struct rec_record record = {.revision = RECORD_ABSENT};
-    struct rec_maintenance all = {0};
+    struct rec_maintenance all = {};
     int r = cli_record_get(s->cv, RECORD_NODE, TEXT(MAINTENANCE_KEY), &s->record, &record);
     r = r == -ENOENT ? 0 : r ?: rec_maintenance_decode(record.value.p, record.value.n, &all);
     s->absences = all.nodes;
@@ -150,7 +150,7 @@ static bool has_master(const struct node_set *s, const struct set_node *voter, c
 uint32_t node_set_choose(struct node_set *s, const char *name)
 {
     /* The host name that a matching node reports; one host's nodes may have addresses in different networks. */
-    struct text host = {0};
+    struct text host = {};
     uint32_t count = 0;
     char id[17];
     node_set_for_each (n, s)
@@ -174,7 +174,7 @@ static bool keeps_absence(const struct node_set *s, const struct rec_absence *a)
 
 static bool map_lags(const struct node_set *s, bool absent)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     if (cluster_map_get(s->cv, &map) < 0)
         return false;
     for (const struct rec_worker *w = map.workers; w < map.workers + map.count; w++)
@@ -194,7 +194,7 @@ static void await_map(const struct node_set *s, bool absent)
 
 int node_set_store(const struct node_set *s, uint64_t until_ns)
 {
-    struct buf list cleanup(buf_fini) = {0}, value cleanup(buf_fini) = {0}, note cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {}, value cleanup(buf_fini) = {}, note cleanup(buf_fini) = {};
     uint32_t count = 0;
     int r = buf_printf(&note, "%s", until_ns ? "maintain" : "resume");
     rec_for_each (absence, a, &s->absences)

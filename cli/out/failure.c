@@ -55,7 +55,7 @@ int failure_report(int status)
 {
     if (!plain || !status)
         return status;
-    struct buf line cleanup(buf_fini) = {0};
+    struct buf line cleanup(buf_fini) = {};
     const int error = first_error;
     fflush(stdout); /* flush first, since stdout and stderr may go to one file */
     flockfile(stderr);

@@ -34,7 +34,7 @@ bool out_is_utf8(const char *s)
     return true;
 }
 
-/* ---- construction ------------------------------------------------------------------------------------------------ */
+/* ---- construction ----------------------------------------------------------------------------------------------- */
 
 struct out *out_table(const struct out_column *columns, uint32_t n)
 {
@@ -79,7 +79,7 @@ struct out *out_free(struct out *o)
     return NULL;
 }
 
-/* ---- streaming --------------------------------------------------------------------------------------------------- */
+/* ---- streaming -------------------------------------------------------------------------------------------------- */
 
 void out_flow(struct out *o, FILE *to, enum out_form form, bool colour)
 {
@@ -129,7 +129,7 @@ bool out_begun(const struct out *o)
     return o && o->begun;
 }
 
-/* ---- cells ---------------------------------------------------------------------------------------------------------------- */
+/* ---- cells ------------------------------------------------------------------------------------------------------ */
 
 /* Returns whether the next column has this type. After a failed allocation cells are missing, so any type passes. */
 static bool is_next(const struct out *o, enum out_type type)
@@ -216,7 +216,7 @@ void out_nest(struct out *o, const char *name, struct out *child)
     o->children[o->n_children++] = (struct out_child){.name = name, .out = child};
 }
 
-/* ---- printing ------------------------------------------------------------------------------------------------------------- */
+/* ---- printing --------------------------------------------------------------------------------------------------- */
 
 static bool is_broken(const struct out *o)
 {

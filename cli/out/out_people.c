@@ -16,7 +16,7 @@ static const char *const colours[] = {
 #define COLOUR_HEADING "\033[1m"
 #define COLOUR_END     "\033[0m"
 
-/* ---- cells ---------------------------------------------------------------------------------------------------------------- */
+/* ---- cells ------------------------------------------------------------------------------------------------------ */
 
 /* A formatted cell. p points to the cell's text or to small, or else to the allocated string `made`. */
 struct shown {
@@ -155,7 +155,7 @@ static const char *name_of(const struct out_column *column)
 
 static void heading_of(const char *name, bool capitals, struct shown *ret)
 {
-    *ret = (struct shown){0};
+    *ret = (struct shown){};
     size_t i = 0;
     for (; name[i] && i + 1 < sizeof(ret->small); i++)
         ret->small[i] = name[i] == '_' ? ' ' : capitals ? (char)toupper((unsigned char)name[i]) : name[i];
@@ -163,7 +163,7 @@ static void heading_of(const char *name, bool capitals, struct shown *ret)
     ret->width = (int)i;
 }
 
-/* ---- tables --------------------------------------------------------------------------------------------------------------- */
+/* ---- tables ----------------------------------------------------------------------------------------------------- */
 
 static bool is_right(enum out_type type)
 {
@@ -214,7 +214,7 @@ void out_people_rows(const struct out *o, struct out_sheet *s, enum out_form for
 {
     uint32_t last = last_column(o, form);
     for (uint32_t i = 0; i < o->n; i++) {
-        struct shown c cleanup(shown_fini) = {0};
+        struct shown c cleanup(shown_fini) = {};
         uint32_t column = i % o->n_columns;
         if (!is_shown(&o->columns[column], form))
             continue;
@@ -225,7 +225,7 @@ void out_people_rows(const struct out *o, struct out_sheet *s, enum out_form for
     }
 }
 
-/* ---- records -------------------------------------------------------------------------------------------------------------- */
+/* ---- records ---------------------------------------------------------------------------------------------------- */
 
 static void put_fields(const struct out *o, struct out_sheet *s, enum out_form form, bool colour)
 {
@@ -233,7 +233,7 @@ static void put_fields(const struct out *o, struct out_sheet *s, enum out_form f
     for (uint32_t i = 0; i < o->n; i++)
         width = max(width, (int)strlen(name_of(&o->columns[i])));
     for (uint32_t i = 0; i < o->n; i++) {
-        struct shown name, value cleanup(shown_fini) = {0};
+        struct shown name, value cleanup(shown_fini) = {};
         if (!is_shown(&o->columns[i], form))
             continue;
         heading_of(name_of(&o->columns[i]), false, &name);

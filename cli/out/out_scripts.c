@@ -16,7 +16,7 @@
 #define INDENT   2
 #define KEY_SIZE 64
 
-/* ---- scalars -------------------------------------------------------------------------------------------------------------- */
+/* ---- scalars ---------------------------------------------------------------------------------------------------- */
 
 /* Escapes one character for a JSON string. */
 static void put_escaped(struct out_sheet *s, unsigned c)
@@ -122,7 +122,7 @@ static void put_number(struct out_sheet *s, uint64_t value, enum out_type type)
     out_put(s, p, (size_t)(text + sizeof(text) - p));
 }
 
-/* ---- json ----------------------------------------------------------------------------------------------------------------- */
+/* ---- json ------------------------------------------------------------------------------------------------------- */
 
 static void new_line(struct out_sheet *s, int depth)
 {
@@ -214,7 +214,7 @@ static void write_json_document(const struct out *o, struct out_sheet *s, int de
     write_json_end(s, depth, o->n);
 }
 
-/* ---- yaml ----------------------------------------------------------------------------------------------------------------- */
+/* ---- yaml ------------------------------------------------------------------------------------------------------- */
 
 /* Returns whether a string needs no quotes in YAML, because no parser would read it as a number, a boolean or
  * syntax. */
@@ -332,7 +332,7 @@ static void write_yaml_document(const struct out *o, struct out_sheet *s, int de
         write_yaml_rows(o, s, depth);
 }
 
-/* ---- both ----------------------------------------------------------------------------------------------------------------- */
+/* ---- both ------------------------------------------------------------------------------------------------------- */
 
 void out_scripts(const struct out *o, struct out_sheet *s, enum out_form form)
 {

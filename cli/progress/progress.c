@@ -70,7 +70,7 @@ static void begin_event(const struct progress *p, FILE *to)
 
 static void show(struct progress *p)
 {
-    struct buf line cleanup(buf_fini) = {0};
+    struct buf line cleanup(buf_fini) = {};
     uint64_t now = clock_ns();
     struct progress_view v = view_of(p, now);
     v.rate = rate_now(p, now, v.bytes);
@@ -123,7 +123,7 @@ void progress_forget(struct progress *p, uint64_t bytes)
 
 static void fail_json(struct progress *p, int r, const char *path, const char *why)
 {
-    struct buf line cleanup(buf_fini) = {0};
+    struct buf line cleanup(buf_fini) = {};
     int e = buf_printf(&line, "{\"event\": \"failed\", \"path\": ");
     e = e ? e : json_write_text(&line, path);
     e = e ? e : buf_printf(&line, ", \"error\": \"%s\", \"reason\": ", failure_name(r));
@@ -270,7 +270,7 @@ void progress_start(struct progress *p, struct cli *cli, const char *verb, FILE 
     p->style.colour = terminal && !cli->no_colour && !(no_colour && *no_colour);
     p->began_ns = clock_ns();
     pthread_mutex_init(&p->mutex, NULL);
-    p->thread = (struct thread){0};
+    p->thread = (struct thread){};
     (void)thread_start(&p->thread, "progress", ticker, p); /* without the thread, nothing is shown until the end */
     interrupt_catch(print_interrupted, p);
 }

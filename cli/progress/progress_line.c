@@ -111,7 +111,7 @@ static int put_bar(const struct progress_view *v, const struct progress_style *s
 
 static int render_live(const struct progress_view *v, const struct progress_style *style, struct buf *ret)
 {
-    char seg[SEG_COUNT][64] = {0};
+    char seg[SEG_COUNT][64] = {};
     fill_segments(v, seg);
     unsigned used = 0;
     for (int i = 0; i < SEG_COUNT; i++)
@@ -152,7 +152,7 @@ static int render_live(const struct progress_view *v, const struct progress_styl
 static int render_plain(const struct progress_view *v, struct buf *ret)
 {
     static const unsigned char order[] = {SEG_PERCENT, SEG_FILES, SEG_BYTES, SEG_RATE, SEG_ETA, SEG_FAILED};
-    char seg[SEG_COUNT][64] = {0};
+    char seg[SEG_COUNT][64] = {};
     fill_segments(v, seg);
     int r = buf_printf(ret, "%s:", v->verb);
     bool first = true;

@@ -7,7 +7,7 @@
 
 static int show(const struct quota_command *c, bool wait)
 {
-    struct msg_quota_get_response a = {0};
+    struct msg_quota_get_response a = {};
     int r = wait ? 0 : quota_query(c, c->inode, &a);
     int status = r < 0 ? quota_fail(c, r, "get the quota of") : wait ? quota_wait(c, false, &a) : CLI_OK;
     if (status != CLI_OK)

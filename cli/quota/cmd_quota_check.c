@@ -60,7 +60,7 @@ static int compare(const struct quota_command *c, struct rec_quota *quota, struc
         int status = quota_wait(c, true, &before);
         if (status != CLI_OK)
             return status;
-        *found = (struct found){0};
+        *found = (struct found){};
         int r = tree_walk(c->cv, top, TREE_BEFORE, UINT32_MAX, add, found, where, sizeof(where));
         tdestroy(found->linked, free);
         if (r < 0)
@@ -81,8 +81,8 @@ static int check(const struct quota_command *c, bool repair, struct out *o, bool
     static const char *const words[] = {
         [SAME] = "ok", [DIFFERS] = "differs", [IN_USE] = "changed meanwhile", [REPAIRED] = "repaired"};
     char shown[PATH_MAX + 1];
-    struct rec_quota quota = {0};
-    struct found found = {0};
+    struct rec_quota quota = {};
+    struct found found = {};
     enum verdict verdict;
     int status = compare(c, &quota, &found, &verdict);
     if (status == CLI_OK && verdict != SAME && repair && (status = quota_change(c, QUOTA_RECOUNT, 0, 0)) == CLI_OK) {
@@ -111,7 +111,7 @@ int cmd_quota_check(struct cli *cli, int argc, char **argv)
         {"files_found", OUT_NUMBER}, {"state", OUT_TEXT},
     };
     struct quota_command c cleanup(quota_fini) = {.cli = cli};
-    struct quota_list l cleanup(quota_list_fini) = {0};
+    struct quota_list l cleanup(quota_list_fini) = {};
     bool repair = cli_flag(cli, "repair"), differs = false;
     int status = quota_list_open(&c, argc, argv, &l);
     if (status != CLI_OK)

@@ -50,7 +50,7 @@ static struct directory *find(const struct finder *f, uint64_t inode)
 static int add_with_ancestors(struct finder *f, uint64_t inode, uint64_t above)
 {
     for (; inode && !find(f, inode); inode = above, above = 0) {
-        struct buf body cleanup(buf_fini) = {0};
+        struct buf body cleanup(buf_fini) = {};
         struct msg_parent_response a = {.attr.inode = above};
         const struct msg_parent m = {cli_head(), inode};
         int r = above || inode == f->c->inode ? 1 : client_query(f->c->cv, MSG_parent, msg_parent_desc(), &m, 0, &body);
@@ -71,12 +71,12 @@ static int add_with_ancestors(struct finder *f, uint64_t inode, uint64_t above)
 
 static int name_those_in(struct finder *f, struct directory *dir)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     char after[NAME_MAX + 1] = "";
     struct msg_readdir m = {.head = cli_head(), .inode = dir->link.key};
     m.head.flags = OP_KNOWN;
     dir->listed = true;
-    for (struct msg_readdir_response a = {0}; !a.end; body.n = 0) {
+    for (struct msg_readdir_response a = {}; !a.end; body.n = 0) {
         m.after = text_of(after);
         int r = client_query(f->c->cv, MSG_readdir, msg_readdir_desc(), &m, 0, &body);
         if (r < 0 || (r = msg_readdir_response_decode(body.p, body.n, &a)) < 0)
@@ -95,7 +95,7 @@ static int name_those_in(struct finder *f, struct directory *dir)
  * appears as its inode number. */
 static int path_of(struct finder *f, uint64_t inode, char **ret)
 {
-    struct buf path cleanup(buf_fini) = {0};
+    struct buf path cleanup(buf_fini) = {};
     const struct directory *way[DEPTH_MAX];
     size_t depth = 0;
     int r = 0;
@@ -116,7 +116,7 @@ static int path_of(struct finder *f, uint64_t inode, char **ret)
 
 static int load_page(struct finder *f, uint64_t *from, struct quota_list *l)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_quota_list m = {cli_head(), f->c->inode, *from};
     struct msg_quota_list_response a;
     int r = client_query(f->c->cv, MSG_quota_list, msg_quota_list_desc(), &m, 0, &body);
@@ -172,7 +172,7 @@ void quota_list_fini(struct quota_list *l)
 int cmd_quota_list(struct cli *cli, int argc, char **argv)
 {
     struct quota_command c cleanup(quota_fini) = {.cli = cli};
-    struct quota_list l cleanup(quota_list_fini) = {0};
+    struct quota_list l cleanup(quota_list_fini) = {};
     int status = quota_list_open(&c, argc, argv, &l);
     if (status != CLI_OK)
         return status;

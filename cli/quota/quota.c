@@ -57,7 +57,7 @@ int quota_fail(const struct quota_command *c, int r, const char *what)
 
 int quota_query(const struct quota_command *c, uint64_t directory, struct msg_quota_get_response *ret)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_quota_get m = {cli_head(), directory};
     int r = client_query(c->cv, MSG_quota_get, msg_quota_get_desc(), &m, 0, &body);
     return r < 0 ? r : msg_quota_get_response_decode(body.p, body.n, ret);
@@ -65,7 +65,7 @@ int quota_query(const struct quota_command *c, uint64_t directory, struct msg_qu
 
 int quota_change(const struct quota_command *c, uint32_t flags, uint64_t bytes_limit, uint64_t files_limit)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_quota_set m = {cli_head(), c->inode, flags, bytes_limit, files_limit, text_of(c->path)};
     int r = client_query(c->cv, MSG_quota_set, msg_quota_set_desc(), &m, 0, &body);
     return r < 0 ? quota_fail(c, r, flags == QUOTA_REMOVE ? "remove the quota of" : "set the quota of") : CLI_OK;

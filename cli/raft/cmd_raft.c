@@ -20,7 +20,7 @@
 #define CHANGE_MS   30000
 #define CATCH_UP_MS 600000
 
-/* ---- problems and advice ----------------------------------------------------------------------------------------- */
+/* ---- problems and advice ---------------------------------------------------------------------------------------- */
 
 struct findings {
     struct cli *cli;
@@ -210,7 +210,7 @@ static void describe_tolerance(const struct raft_view *v, char *out, size_t size
         snprintf(out, size, "the loss of %u %svoter%s", left, there < voters ? "more " : "", left == 1 ? "" : "s");
 }
 
-/* ---- status ------------------------------------------------------------------------------------------------------------------ */
+/* ---- status ----------------------------------------------------------------------------------------------------- */
 
 static struct out *masters_table(const struct cluster_view *v)
 {
@@ -258,7 +258,7 @@ static struct out *status_record(const struct raft_view *v, const struct finding
 int cmd_raft_status(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {{"what", OUT_TEXT}, {"try", OUT_TEXT}};
-    struct cluster_view view cleanup(cluster_view_fini) = {0};
+    struct cluster_view view cleanup(cluster_view_fini) = {};
     const struct raft_view *v = &view.voters;
     int status = cluster_view_open(cli, &view);
     if (status != CLI_OK)
@@ -280,7 +280,7 @@ int cmd_raft_status(struct cli *cli, int argc, char **argv)
     return status != CLI_OK ? status : !v->leader ? CLI_UNREACHABLE : f.n ? CLI_DEGRADED : CLI_OK;
 }
 
-/* ---- transfer ---------------------------------------------------------------------------------------------------------------- */
+/* ---- transfer --------------------------------------------------------------------------------------------------- */
 
 int cmd_raft_transfer(struct cli *cli, int argc, char **argv)
 {
@@ -312,7 +312,7 @@ int cmd_raft_transfer(struct cli *cli, int argc, char **argv)
     return raft_change_run(&c);
 }
 
-/* ---- wait-caught-up ---------------------------------------------------------------------------------------------------------- */
+/* ---- wait-caught-up --------------------------------------------------------------------------------------------- */
 
 int cmd_raft_wait_caught_up(struct cli *cli, int argc, char **argv)
 {
@@ -335,7 +335,7 @@ int cmd_raft_wait_caught_up(struct cli *cli, int argc, char **argv)
     return raft_change_run(&c);
 }
 
-/* ---- snapshot ---------------------------------------------------------------------------------------------------------------- */
+/* ---- snapshot --------------------------------------------------------------------------------------------------- */
 
 int cmd_raft_snapshot(struct cli *cli, int argc, char **argv)
 {
@@ -353,7 +353,7 @@ int cmd_raft_snapshot(struct cli *cli, int argc, char **argv)
         int r = master->journal.error;
         if (r < 0 && !master->configured)
             continue;
-        struct buf text cleanup(buf_fini) = {0};
+        struct buf text cleanup(buf_fini) = {};
         if (r == 0)
             r = cluster_view_query_journal(&c.view, i, &m, c.deadline_ns, &text);
         json_t *said = r == 0 ? json_loads((const char *)text.p, 0, NULL) : NULL;

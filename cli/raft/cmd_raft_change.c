@@ -45,7 +45,7 @@ static int read_request(struct cli *cli, struct change_request *w, int argc, int
     return argc == count ? CLI_OK : cli_usage(cli, "%s", argc > count ? "too many arguments: see below" : which);
 }
 
-/* ---- addresses ------------------------------------------------------------------------------------------------------------------ */
+/* ---- addresses -------------------------------------------------------------------------------------------------- */
 
 static int check_address(struct cli *cli, const char *address)
 {
@@ -66,7 +66,7 @@ static void clients_of(const struct change_request *w, const char *address, char
         snprintf(out, size, "%.*s:%d", (int)(strrchr(address, ':') - address), address, MASTER_PORT);
 }
 
-/* ---- finding a new journal's node id: the leader's journal contacts its address ---------------------------------- */
+/* ---- finding a new journal's node id: the leader's journal contacts its address --------------------------------- */
 
 static int identify(struct change_request *w, const char *address, uint64_t *ret)
 {
@@ -76,7 +76,7 @@ static int identify(struct change_request *w, const char *address, uint64_t *ret
         *ret = strtoull(w->node, NULL, 16);
         return strlen(w->node) == 16 && *ret ? CLI_OK : cli_usage(cli, "--node %s: expected 16 hex digits", w->node);
     }
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("identify"), .address = text_of(address)};
     uint64_t until = min(c->deadline_ns, clock_ns() + STARTING_MS * NS_PER_MS);
     int r;
@@ -84,7 +84,7 @@ static int identify(struct change_request *w, const char *address, uint64_t *ret
                                            &text)) < 0 &&
            (r == -ECONNREFUSED || r == -CV_CLOSED) && clock_ns() < until) {
         buf_fini(&text);
-        text = (struct buf){0};
+        text = (struct buf){};
         usleep(100000); /* the journal may be starting */
     }
     if (r < 0) {
@@ -212,7 +212,7 @@ static int run_and_check(struct change_request *w, const struct raft_step *s)
     return status;
 }
 
-/* ---- the commands -------------------------------------------------------------------------------------------------------------- */
+/* ---- the commands ----------------------------------------------------------------------------------------------- */
 
 int cmd_raft_add(struct cli *cli, int argc, char **argv)
 {

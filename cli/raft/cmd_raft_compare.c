@@ -43,7 +43,7 @@ struct compare {
     bool earlier;        /* the logs differ at or before `difference`, in their truncated part */
 };
 
-/* ---- requests ---------------------------------------------------------------------------------------------------- */
+/* ---- requests --------------------------------------------------------------------------------------------------- */
 
 static void copy_text(const json_t *o, const char *key, char *out, size_t size)
 {
@@ -60,7 +60,7 @@ static uint64_t number(const json_t *o, const char *key)
  * the log was truncated during the comparison. */
 static int request_digest(struct compare *c, struct copy *k, uint64_t from, uint64_t to)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     struct msg_raft_admin m = {
         .head = cli_head(), .command = TEXT("digest"), .node = k->member->id, .from = from, .to = max(to, (uint64_t)1)};
     uint64_t deadline_ns = min(c->deadline_ns, clock_ns() + ONE_MS * NS_PER_MS);
@@ -101,7 +101,7 @@ static uint32_t query_all(struct compare *c, uint64_t from, uint64_t to)
     return n;
 }
 
-/* ---- comparing -------------------------------------------------------------------------------------------------------- */
+/* ---- comparing -------------------------------------------------------------------------------------------------- */
 
 static bool same(const struct copy *a, const struct copy *b)
 {
@@ -185,7 +185,7 @@ static void compare_all(struct compare *c)
     }
 }
 
-/* ---- output ------------------------------------------------------------------------------------------------------ */
+/* ---- output ----------------------------------------------------------------------------------------------------- */
 
 static bool agrees(const struct compare *c, const struct copy *a, const struct copy *b)
 {
@@ -320,7 +320,7 @@ static int print(struct compare *c)
     return r != CLI_OK ? r : c->difference ? CLI_FAILED : *action ? CLI_DEGRADED : CLI_OK;
 }
 
-/* ---- the command ------------------------------------------------------------------------------------------------------ */
+/* ---- the command ------------------------------------------------------------------------------------------------ */
 
 static bool parse_index(const char *s, uint64_t *ret)
 {

@@ -27,7 +27,7 @@ struct raft_step *raft_change_step(struct raft_change *c, enum raft_step_kind ki
     return s;
 }
 
-/* ---- the state of a step ----------------------------------------------------------------------------------------- */
+/* ---- the state of a step ---------------------------------------------------------------------------------------- */
 
 /* Returns whether the member is alive. Only a response to the leader after the step began counts, because a member that
  * has just died still appears to have every entry. */
@@ -77,7 +77,7 @@ static void describe(const struct raft_step *s, char *out, size_t size)
     }
 }
 
-/* ---- one step ------------------------------------------------------------------------------------------------------------- */
+/* ---- one step --------------------------------------------------------------------------------------------------- */
 
 struct attempt {
     uint32_t pause_ms;
@@ -183,7 +183,7 @@ static int take_step(struct raft_change *c, struct raft_step *s, bool *changed)
         if (led && s->kind == STEP_CATCH_UP) {
             say_progress(c, s, &a);
         } else if (led && !is_done(&c->view.voters, s) && !(c->view.voters.transfer_to && s->kind >= STEP_HAND_OVER)) {
-            struct buf text cleanup(buf_fini) = {0};
+            struct buf text cleanup(buf_fini) = {};
             r = send_to_journal(c, s, &a, &text);
             if (r < 0)
                 return give_up(c, s, &a, r);
@@ -193,7 +193,7 @@ static int take_step(struct raft_change *c, struct raft_step *s, bool *changed)
     }
 }
 
-/* ---- all steps --------------------------------------------------------------------------------------------------- */
+/* ---- all steps -------------------------------------------------------------------------------------------------- */
 
 int raft_change_begin(struct raft_change *c, struct cli *cli, uint64_t timeout_ms)
 {

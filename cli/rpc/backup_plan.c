@@ -9,7 +9,7 @@
 
 int backup_plan_get(struct curvine *cv, struct buf *body, struct rec_backup_plan *ret, uint64_t *ret_revision)
 {
-    struct rec_record record = {0};
+    struct rec_record record = {};
     int r = cli_record_get(cv, RECORD_BACKUP, TEXT(BACKUP_PLAN_KEY), body, &record);
     if (r == 0 && ret_revision)
         *ret_revision = record.revision;
@@ -18,8 +18,8 @@ int backup_plan_get(struct curvine *cv, struct buf *body, struct rec_backup_plan
 
 int backup_plan_put(struct curvine *cv, struct rec_backup_plan plan, uint64_t if_revision, uint64_t *ret_revision)
 {
-    struct buf body cleanup(auth_buf_wipe) = {0}, value cleanup(auth_buf_wipe) = {0};
-    struct msg_seal_params_response encrypted = {0};
+    struct buf body cleanup(auth_buf_wipe) = {}, value cleanup(auth_buf_wipe) = {};
+    struct msg_seal_params_response encrypted = {};
     int r = cli_query(cv, MSG_seal_params, &(struct msg_seal_params){plan.params}, &body, &encrypted);
     plan.params = encrypted.params;
     r = r ?: rec_backup_plan_encode(&plan, &value);
@@ -40,8 +40,8 @@ int backup_plan_delete(struct curvine *cv)
 
 int backup_plan_encrypt(struct curvine *cv)
 {
-    struct buf body cleanup(auth_buf_wipe) = {0};
-    struct rec_backup_plan plan = {0};
+    struct buf body cleanup(auth_buf_wipe) = {};
+    struct rec_backup_plan plan = {};
     uint64_t revision = 0;
     int r = backup_plan_get(cv, &body, &plan, &revision);
     return r == -ENOENT ? 0 : r ?: backup_plan_put(cv, plan, revision, NULL);

@@ -80,7 +80,7 @@ bool master_self(const struct master_says *m, struct rec_node_info *ret);
 /* Adds a master unless it is known. Returns the address's index in the list, or MASTERS_MAX if the list is full. */
 uint32_t cluster_view_add(struct cluster_view *v, const char *address);
 
-/* ---- voters; these need an open view ----------------------------------------------------------------------------- */
+/* ---- voters; these need an open view ---------------------------------------------------------------------------- */
 
 /* Polls all known journals for their status, and then the further members that their responses list. Returns 0 if any
  * responded, else the first master's error, such as -CV_UNREACHABLE. */

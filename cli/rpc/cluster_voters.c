@@ -28,7 +28,7 @@ char *raft_node_text(uint64_t node, char out[17])
     return out;
 }
 
-/* ---- requests ---------------------------------------------------------------------------------------------------- */
+/* ---- requests --------------------------------------------------------------------------------------------------- */
 
 static struct question question_of(const struct cluster_view *v, uint32_t master, const struct msg_raft_admin *m,
                                    uint64_t deadline_ns)
@@ -45,7 +45,7 @@ static int take_response(struct cluster_view *v, uint32_t master, struct questio
 {
     struct journal_says *m = &v->list[master].journal;
     struct msg_raft_admin_response a = {.node = 0};
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     int r = q->result == -CV_CANCELLED ? -CV_DEADLINE : q->result;
     if (r == 0)
         r = msg_raft_admin_response_decode(q->body.p, (uint32_t)q->body.n, &a);
@@ -62,7 +62,7 @@ static int take_response(struct cluster_view *v, uint32_t master, struct questio
         snprintf(m->reason, sizeof(m->reason), "%s", (const char *)text.p);
     buf_fini(&q->body);
     *ret_text = text;
-    text = (struct buf){0};
+    text = (struct buf){};
     return r;
 }
 
@@ -78,7 +78,7 @@ int cluster_view_query_journal(struct cluster_view *v, uint32_t master, const st
 int cluster_view_who_serves(struct cluster_view *v, const char *address, uint64_t deadline_ns, uint64_t *ret_node)
 {
     struct msg_raft_admin m = {.head = cli_head(), .command = TEXT("status")};
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     uint32_t i = cluster_view_add(v, address);
     if (i == MASTERS_MAX)
         return -ENOSPC;
@@ -87,7 +87,7 @@ int cluster_view_who_serves(struct cluster_view *v, const char *address, uint64_
     return r;
 }
 
-/* ---- parsing the responses --------------------------------------------------------------------------------------- */
+/* ---- parsing the responses -------------------------------------------------------------------------------------- */
 
 static uint64_t number(const json_t *o, const char *key)
 {
@@ -301,7 +301,7 @@ static uint32_t query_some(struct cluster_view *v, uint32_t from, uint32_t to, u
             cancelled = true;
         }
         for (uint32_t i = from; i < to; i++) {
-            struct buf text cleanup(buf_fini) = {0};
+            struct buf text cleanup(buf_fini) = {};
             if (ended[i] || !question_ended(&questions[i]))
                 continue;
             ended[i] = true;
@@ -352,7 +352,7 @@ int cluster_view_fail_voters(struct cli *cli, const struct cluster_view *v, int 
                     v->list[0].address, *m->reason ? ": " : "", m->reason);
 }
 
-/* ---- names ---------------------------------------------------------------------------------------------------------------- */
+/* ---- names ------------------------------------------------------------------------------------------------------ */
 
 int raft_view_resolve(const struct raft_view *v, const char *name, const struct raft_view_member **ret,
                       uint64_t *ret_id)

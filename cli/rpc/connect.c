@@ -119,7 +119,7 @@ int cli_connect(struct cli *cli, struct curvine **ret)
     if (cli_config(cli, &config) < 0)
         return CLI_USAGE;
     const struct cluster_options *o = config_options(config, cluster);
-    struct buf masters cleanup(buf_fini) = {0};
+    struct buf masters cleanup(buf_fini) = {};
     struct cluster_view m cleanup(cluster_view_fini) = {.count = 0};
     char dir[PATH_MAX];
     if (cli_is_local(cli, dir, sizeof(dir)) && is_stopped(&o->masters))
@@ -170,7 +170,7 @@ int cli_connect_paths(struct cli *cli, char **argv, char ***ret_paths, struct cu
 
 static bool is_in_mount(const char *absolute, struct mounted_path *ret)
 {
-    struct mount_table t cleanup(mount_table_fini) = {0};
+    struct mount_table t cleanup(mount_table_fini) = {};
     return mount_table_load(&t) == 0 && mount_table_find(&t, absolute, ret) > 0;
 }
 
@@ -287,8 +287,8 @@ int cli_query(struct curvine *cv, uint16_t type, const void *message, struct buf
 
 int cli_path_of(struct curvine *cv, uint64_t inode, char *out, size_t size)
 {
-    struct buf body cleanup(buf_fini) = {0};
-    struct msg_path_of_response a = {0};
+    struct buf body cleanup(buf_fini) = {};
+    struct msg_path_of_response a = {};
     int r = cli_query(cv, MSG_path_of, &(struct msg_path_of){cli_head(), inode}, &body, &a);
     if (r == 0)
         snprintf(out, size, ":" TEXT_FMT, TEXT_ARG(a.path));

@@ -65,7 +65,7 @@ bool frozen_is_safe_on(const struct rec_worker *w)
 static int query_worker(struct frozen_search *s, struct frozen_directory *d, const struct rec_worker *w)
 {
     uint8_t inodes[PRESENCE_MAX][sizeof(uint64_t)];
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_presence_response response;
     for (unsigned i = 0; i < d->count; i++)
         put_le64(inodes[i], d->files[i].inode);
@@ -151,7 +151,7 @@ bool frozen_lacks_versions(const struct rec_attachment *m)
 
 int frozen_search_run(struct frozen_search *s)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     int r = cli_attachment_list(s->cv, &body, &list);
     if (r < 0)

@@ -12,7 +12,7 @@
 bool cli_is_saved(struct curvine *cv, uint64_t inode)
 {
     const struct msg_object request = {.head = cli_head(), .inode = inode};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_object_response a;
     return client_query(cv, MSG_object, msg_object_desc(), &request, 0, &body) == 0 &&
            msg_object_response_decode(body.p, body.n, &a) == 0 && a.saved;
@@ -20,7 +20,7 @@ bool cli_is_saved(struct curvine *cv, uint64_t inode)
 
 int cli_lost_add(struct curvine *cv, uint64_t inode, uint32_t block)
 {
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     uint8_t key[sizeof(inode)];
     put_be64(key, inode);
     int r = rec_lost_file_encode(&(struct rec_lost_file){.block = block}, &value);

@@ -16,7 +16,7 @@ void process_list_fini(struct process_list *r)
     free(r->processes);
     buf_fini(&r->texts);
     buf_fini(&r->page);
-    *r = (struct process_list){0};
+    *r = (struct process_list){};
 }
 
 static int compare(const void *a, const void *b)
@@ -37,7 +37,7 @@ static int request_page(struct process_list *r, struct curvine *cv, uint32_t ski
 
 int process_list_fetch(struct process_list *r, struct curvine *cv)
 {
-    struct msg_roster_response a = {0};
+    struct msg_roster_response a = {};
     struct rec_settings settings;
     uint32_t count = 0;
     process_list_fini(r);

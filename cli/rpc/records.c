@@ -13,7 +13,7 @@ static int query_leader(struct curvine *cv, uint16_t type, const void *message, 
 
 int cli_record_put(struct curvine *cv, struct msg_record_put m, uint64_t *ret_revision)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_record_put_response a;
     m.head = cli_head();
     int r = query_leader(cv, MSG_record_put, &m, &body);
@@ -26,7 +26,7 @@ int cli_record_put(struct curvine *cv, struct msg_record_put m, uint64_t *ret_re
 
 int cli_record_delete(struct curvine *cv, struct msg_record_delete m)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     m.head = cli_head();
     return query_leader(cv, MSG_record_delete, &m, &body);
 }
@@ -45,7 +45,7 @@ int cli_record_get(struct curvine *cv, enum record_kind kind, struct text key, s
 
 int cli_record_list(struct curvine *cv, enum record_kind kind, struct buf *body, struct wire_list *ret)
 {
-    struct buf page cleanup(buf_fini) = {0};
+    struct buf page cleanup(buf_fini) = {};
     struct msg_record_list m = {.head = cli_head(), .kind = (uint8_t)kind};
     struct msg_record_list_response a;
     uint32_t count = 0;

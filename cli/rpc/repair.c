@@ -17,7 +17,7 @@ int cli_repair_status(struct curvine *cv, struct text inodes, struct buf *body, 
 
 void cli_say_replicas(struct cli *cli, struct curvine *cv)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_repair_status_response a;
     char size[24];
     if (cli_repair_status(cv, TEXT(""), &body, &a) < 0)
@@ -30,7 +30,7 @@ void cli_say_replicas(struct cli *cli, struct curvine *cv)
 
 static uint64_t short_blocks(struct curvine *cv)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_repair_status_response a;
     return cli_repair_status(cv, TEXT(""), &body, &a) == 0 ? a.short_blocks : 0;
 }
@@ -52,7 +52,7 @@ void cli_say_short_of(struct cli *cli, struct curvine *cv, uint64_t inode)
         [REPAIR_NO_SPACE] = "waits for room on another host that is up",
         [REPAIR_UNREACHABLE] = "reaches none of them",
     };
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_repair_scan_response page = {.inode = short_blocks(cv) ? inode : 0};
     uint64_t blocks = 0;
     unsigned worst = REPAIR_DUE;

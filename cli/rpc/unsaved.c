@@ -11,9 +11,9 @@
 
 void cli_say_unsaved(struct cli *cli, const char *path, const char *advice)
 {
-    struct cluster_view view cleanup(cluster_view_fini) = {0};
-    struct buf body cleanup(buf_fini) = {0};
-    struct msg_writeback_status_response a = {0};
+    struct cluster_view view cleanup(cluster_view_fini) = {};
+    struct buf body cleanup(buf_fini) = {};
+    struct msg_writeback_status_response a = {};
     char size[24];
     bool any = false;
     (void)cluster_view_glance(cli, &view);

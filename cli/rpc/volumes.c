@@ -18,11 +18,11 @@ int volumes_query(struct curvine *cv, const struct rec_worker *w, struct buf *bo
 
 unsigned volumes_tiers(struct curvine *cv, const struct cluster_map *map, unsigned enough, bool *ret_all)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     unsigned tiers = 0;
     *ret_all = true;
     for (unsigned i = 0; i < map->count && !(tiers & enough); i++) {
-        struct msg_volume_list_response a = {0};
+        struct msg_volume_list_response a = {};
         *ret_all &= volumes_query(cv, &map->workers[i], &body, &a) == 0 || !map->workers[i].up;
         rec_for_each (volume, v, &a.volumes)
             tiers |= v.tier < TIERS && text_equal(v.state, TEXT(VOLUME_STATE_SERVING)) ? 1u << v.tier : 0;
@@ -74,10 +74,10 @@ int volumes_show(struct cli *cli, struct curvine *cv, const struct cluster_map *
         {"reason", OUT_TEXT},
     };
     struct out *o = out_table(columns, array_size(columns));
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     bool degraded = false;
     for (const struct rec_worker *w = map->workers; w < map->workers + map->count; w++) {
-        struct msg_volume_list_response a = {0};
+        struct msg_volume_list_response a = {};
         int r = volumes_query(cv, w, &body, &a);
         const char *why = !w->up ? "the worker is down" : cv_error_text(r);
         if (r < 0)

@@ -92,7 +92,7 @@ static int print(const struct scrub *s)
  * the last one, even if this host's clock is behind. */
 static int give_order(struct scrub *s, bool paused)
 {
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     struct rec_scrub_order order = {s->status.scrub.requested_ns, paused};
     if (!paused && !(s->status.scrub.paused && any_is_busy(s)))
         order.requested_ns = max(clock_wall_ns(), order.requested_ns + 1);

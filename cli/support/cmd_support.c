@@ -75,7 +75,7 @@ static int add_file(struct bundle *b, const char *name, const struct buf *conten
 
 static int finish(struct bundle *b, const struct support_part *p, uint64_t deadline_ns)
 {
-    struct buf content cleanup(buf_fini) = {0};
+    struct buf content cleanup(buf_fini) = {};
     bool ended = ends_in_time(p->pid, deadline_ns);
     int r = take_output(p->out, &content);
     b->missing += !ended || (!content.n && lseek(p->err, 0, SEEK_END) > 0);

@@ -21,7 +21,7 @@
 
 #define WORDS_MAX 32
 
-/* ---- in the part's process -------------------------------------------------------------------------------------------- */
+/* ---- in the part's process -------------------------------------------------------------------------------------- */
 
 static int complain(const char *what, int error)
 {
@@ -40,7 +40,7 @@ static int run_words(const char *program, const char **argv, size_t n, char *wor
 
 static int from_program(struct cli *cli, char *words)
 {
-    return run_words(NULL, (const char *[WORDS_MAX]){0}, 0, words);
+    return run_words(NULL, (const char *[WORDS_MAX]){}, 0, words);
 }
 
 static int from_cv(struct cli *cli, char *words)
@@ -93,7 +93,7 @@ static int from_file(struct cli *cli, char *path)
  * certificate is not checked. */
 static int get_by_tls(int fd, const char *address)
 {
-    struct auth_tls tls cleanup(auth_tls_fini) = {0};
+    struct auth_tls tls cleanup(auth_tls_fini) = {};
     char piece[16384];
     SSL *s = auth_tls_session(&tls, "");
     bool sent = s && SSL_set_fd(s, fd) == 1 && SSL_write(s, GET_METRICS, (int)strlen(GET_METRICS)) > 0;
@@ -128,7 +128,7 @@ static int from_metrics(struct cli *cli, char *section)
 static int from_buckets(struct cli *cli, char *unused)
 {
     struct curvine *cv cleanup(curvine_closep) = NULL;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     int status = cli_connect(cli, &cv), r = status == CLI_OK ? cli_attachment_list(cv, &body, &list) : 0;
     if (status != CLI_OK || r < 0)
@@ -142,7 +142,7 @@ static int from_buckets(struct cli *cli, char *unused)
     return CLI_OK;
 }
 
-/* ---- the list --------------------------------------------------------------------------------------------------------- */
+/* ---- the list --------------------------------------------------------------------------------------------------- */
 
 enum { ANYWHERE, ON_HOSTS, WITH_SERVICES, IN_PODS };
 
@@ -195,7 +195,7 @@ unsigned support_parts(struct cli *cli, struct support_part ret[SUPPORT_PARTS_MA
     const bool in_pod = release_find(cli, NULL);
     const bool wanted[] = {
         [ANYWHERE] = true, [ON_HOSTS] = !in_pod, [WITH_SERVICES] = !in_pod && !local, [IN_PODS] = in_pod};
-    glob_t files = {0};
+    glob_t files = {};
     unsigned n = 0;
     for (size_t i = 0; i < array_size(fixed); i++) {
         if (!wanted[fixed[i].where])

@@ -63,7 +63,7 @@ static struct text secret_at(const char *p, const struct text *known)
 
 int support_without_secrets(struct text text, struct buf *out)
 {
-    struct buf copy cleanup(buf_fini) = {0};
+    struct buf copy cleanup(buf_fini) = {};
     struct text known[array_size(variables)];
     for (size_t i = 0; i < array_size(variables); i++)
         known[i] = text_of(getenv(variables[i]));

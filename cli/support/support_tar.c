@@ -47,7 +47,7 @@ int support_tar_add(struct buf *archive, const char *name, struct text content)
 {
     struct header h = {
         .mode = "0000600", .uid = "0000000", .gid = "0000000", .type = '0', .magic = "ustar", .version = {'0', '0'}};
-    struct buf file cleanup(buf_fini) = {0};
+    struct buf file cleanup(buf_fini) = {};
     unsigned sum = 0;
     snprintf(h.name, sizeof(h.name), FOLDER "%s", name);
     snprintf(h.size, sizeof(h.size), "%011o", content.n);

@@ -99,8 +99,8 @@ static void run_task(struct thread_task *task)
 {
     struct task *t = container_of(task, struct task, task);
     struct refresh *s = t->refresh;
-    struct buf body cleanup(buf_fini) = {0};
-    struct msg_compare_response a = {0};
+    struct buf body cleanup(buf_fini) = {};
+    struct msg_compare_response a = {};
     int r = interrupted() || s->no_response ? -ECANCELED : compare(s, t, &body, &a);
     pthread_mutex_lock(&s->lock);
     if (r == 0 && a.listed)

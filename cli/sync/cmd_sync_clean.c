@@ -42,7 +42,7 @@ static int send_command(struct clean *c, const struct msg_writeback_strays *m, s
                         struct msg_writeback_strays_response *ret)
 {
     struct buf earlier = *body;
-    *body = (struct buf){0};
+    *body = (struct buf){};
     const uint32_t timeout_ms = cli_timeout_ms(c->view.cli, CLI_STORE_MS);
     int r = client_query(c->view.cv, MSG_writeback_strays, msg_writeback_strays_desc(), m, timeout_ms, body);
     buf_fini(&earlier);
@@ -51,8 +51,8 @@ static int send_command(struct clean *c, const struct msg_writeback_strays *m, s
 
 static int find(struct clean *c, struct orphan_keys *s, struct text directory)
 {
-    struct buf body cleanup(buf_fini) = {0};
-    struct msg_writeback_strays_response page = {0};
+    struct buf body cleanup(buf_fini) = {};
+    struct msg_writeback_strays_response page = {};
     do {
         const struct msg_writeback_strays m = {cli_head(), s->attachment.attachment, ORPHAN_KEYS_LIST, directory,
                                                page.next};
@@ -91,7 +91,7 @@ static int print(const struct clean *c)
  * directory must not be in the same request as its objects. */
 static int delete_keys(struct clean *c, const struct orphan_keys *s, bool directories)
 {
-    struct buf batch cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct buf batch cleanup(buf_fini) = {}, body cleanup(buf_fini) = {};
     const struct wire_list keys = wire_list_of(&s->keys, s->count);
     uint32_t left = s->count, count = 0;
     rec_for_each (listed_object, o, &keys) {
@@ -136,7 +136,7 @@ static int delete_all(struct clean *c)
 
 int cmd_sync_clean(struct cli *cli, int argc, char **argv)
 {
-    struct clean c cleanup(clean_fini) = {0};
+    struct clean c cleanup(clean_fini) = {};
     int status = argc > 1 ? cli_usage(cli, "takes one path at most") : sync_view_open(&c.view, cli, argv[0]);
     if (status != CLI_OK)
         return status;

@@ -204,7 +204,7 @@ int cmd_sync_errors(struct cli *cli, int argc, char **argv)
         {"reason", OUT_TEXT},
         {"action", OUT_TEXT, .wide = true},
     };
-    struct sync_view v cleanup(sync_view_fini) = {0};
+    struct sync_view v cleanup(sync_view_fini) = {};
     int status = check_arguments(cli, argc) ?: sync_view_open(&v, cli, argv[0]);
     if (status != CLI_OK)
         return status;
@@ -234,7 +234,7 @@ static int retry_one(void *arg, const struct sync_object *x)
 int cmd_sync_retry(struct cli *cli, int argc, char **argv)
 {
     static const struct out_column columns[] = {{"retried", OUT_NUMBER}};
-    struct sync_view v cleanup(sync_view_fini) = {0};
+    struct sync_view v cleanup(sync_view_fini) = {};
     struct retry t = {.view = &v, .overwrite = cli_flag(cli, "overwrite")};
     int status = check_arguments(cli, argc);
     if (t.overwrite && !argc)
@@ -257,7 +257,7 @@ int cmd_sync_flush(struct cli *cli, int argc, char **argv)
 
 static int control_attachments(struct cli *cli, int argc, char **argv, enum writeback_command command)
 {
-    struct sync_view v cleanup(sync_view_fini) = {0};
+    struct sync_view v cleanup(sync_view_fini) = {};
     int r = 0, status = check_arguments(cli, argc) ?: sync_view_open(&v, cli, argv[0]);
     if (status != CLI_OK)
         return status;

@@ -128,7 +128,7 @@ static int wait_for_all(struct flush *f)
     uint64_t closed_ns = clock_ns() + CLOSING_NS;
     for (uint64_t moved_ns = clock_ns();; f->first = false) {
         uint64_t began_ns = clock_ns();
-        f->left = (struct left){0};
+        f->left = (struct left){};
         f->view->reasons = began_ns > moved_ns + WONDER_NS;
         f->runs = f->is_queued = false;
         f->causes = f->hurried = 0;

@@ -68,7 +68,7 @@ static bool is_table(struct sync_view *v, const char *path)
 static int await_copies(struct sync_view *v, const struct rec_writeback_attachment *m)
 {
     char path[PATH_MAX];
-    struct buf first cleanup(buf_fini) = {0};
+    struct buf first cleanup(buf_fini) = {};
     struct copies c = {&first};
     snprintf(path, sizeof(path), TEXT_FMT, TEXT_ARG(m->path));
     int r = find_copies(v, m, &c);

@@ -19,8 +19,8 @@ void sync_view_fini(struct sync_view *v)
 
 int sync_view_renew(struct sync_view *v)
 {
-    struct buf body cleanup(buf_fini) = {0};
-    struct msg_writeback_status_response a = {0};
+    struct buf body cleanup(buf_fini) = {};
+    struct msg_writeback_status_response a = {};
     uint32_t count = 0;
     int r = client_query(v->cv, MSG_writeback_status, msg_writeback_status_desc(),
                          &(struct msg_writeback_status){cli_head(), v->calls_in}, 0, &body);
@@ -111,7 +111,7 @@ static int list_page(struct sync_view *v, const struct msg_writeback_list *reque
 int sync_view_each_of(struct sync_view *v, const struct rec_writeback_attachment *m, bool kept,
                       int (*each)(void *arg, const struct sync_object *o), void *arg)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_writeback_list_response page = {.next = 1};
     int r = 0;
     while (r == 0 && page.next) {
@@ -151,7 +151,7 @@ static int follow(void *cause, const struct sync_object *o)
 int sync_view_cause(struct sync_view *v, const struct sync_object *o,
                     int (*each)(void *arg, const struct sync_object *o), void *arg)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct cause c = {.next = o->entry.awaited, .each = each, .arg = arg};
     int r = c.next ? 0 : each(arg, o);
     for (unsigned n = 0; r == 0 && c.next && n < CAUSES_MAX; n++) {
@@ -171,7 +171,7 @@ bool sync_view_is_whole(const struct sync_view *v, const struct rec_writeback_at
 
 int sync_control(struct sync_view *v, uint32_t attachment, enum writeback_command command, uint64_t inode)
 {
-    struct buf none cleanup(buf_fini) = {0};
+    struct buf none cleanup(buf_fini) = {};
     const struct msg_writeback_control m = {cli_head(), attachment, (uint8_t)command, inode};
     return client_query(v->cv, MSG_writeback_control, msg_writeback_control_desc(), &m, 0, &none);
 }

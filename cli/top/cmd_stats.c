@@ -129,7 +129,7 @@ static bool is_of(struct row row, const char *layer)
 static struct times times_of(const struct watch *w, const char *layer, struct text name)
 {
     struct text samples[2] = {w->now, w->before};
-    struct times t[2] = {0};
+    struct times t[2] = {};
     for (int i = 0; i < 2; i++)
         for (struct row row; row_next(&samples[i], &row);)
             if (is_of(row, layer) && (!name.n || text_equal(row_text(row, F_name), name)))
@@ -188,7 +188,7 @@ static void fill_layer(struct watch *w, const char *layer)
     struct text rest = w->now;
     rows_clear(&w->rows);
     for (struct row row; row_next(&rest, &row);) {
-        const struct times t = is_of(row, layer) ? times_of(w, layer, row_text(row, F_name)) : (struct times){0};
+        const struct times t = is_of(row, layer) ? times_of(w, layer, row_text(row, F_name)) : (struct times){};
         if (!t.count)
             continue;
         rows_add(&w->rows, ROW_OP);

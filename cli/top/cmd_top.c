@@ -46,7 +46,7 @@ static int read_args(struct top_ui *ui, int argc, char **argv, struct top_args *
 static const struct top_column *find_column(const struct top_ui *ui, const char *name)
 {
     const struct top_view *view = ui->table->view;
-    struct buf all cleanup(buf_fini) = {0};
+    struct buf all cleanup(buf_fini) = {};
     for (const struct top_column *c = view->columns; c->field; c++) {
         if (c->field == field_by_name(name) || strcasecmp(name, top_column_heading(c)) == 0)
             return c;

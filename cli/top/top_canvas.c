@@ -68,7 +68,7 @@ static inline struct glyph glyph_at(const struct canvas *c, struct text text, ui
     unsigned char first = (unsigned char)text.p[at];
     if (first >= ' ' && first <= '~')
         return (struct glyph){first, 1, 1};
-    mbstate_t state = {0};
+    mbstate_t state = {};
     wchar_t wide = 0;
     size_t n = c->ascii ? 0 : mbrtowc(&wide, text.p + at, text.n - at, &state);
     if (n < 2 || n > text.n - at || wcwidth(wide) <= 0)

@@ -78,7 +78,7 @@ static void draw_title(const struct top_ui *ui, struct canvas *c, struct row vie
 
 static void add_trend(const struct top_ui *ui, struct pen *p, enum field field, unsigned style, int width)
 {
-    uint64_t values[TREND_SECONDS] = {0};
+    uint64_t values[TREND_SECONDS] = {};
     struct text rest = top_frame(ui);
     struct row cluster = row_first(rest, ROW_CLUSTER);
     int n = 0;

@@ -203,7 +203,7 @@ static void dump(struct top_ui *ui)
         top_notice(ui, "wrote %s", name.s);
 }
 
-/* ---- keys: each function returns whether it handled the key ------------------------------------------------------ */
+/* ---- keys: each function returns whether it handled the key ----------------------------------------------------- */
 
 static bool move_key(struct top_ui *ui, int key)
 {

@@ -104,7 +104,7 @@ void top_rows_aged(struct text rows, uint64_t silence_ms, struct rows *w)
 static void add_silence(const struct top_live *l, struct rows *w)
 {
     const struct option_list *masters = &l->cluster->masters;
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     if (l->news.error == -CV_DAEMON_TOO_OLD)
         (void)buf_printf(&why, "%s", cv_error_text(l->news.error));
     else

@@ -47,7 +47,7 @@ static void add_lines(struct sheet *s, struct text text)
 
 static void add_command(struct sheet *s, struct pen p, const struct cli *cli, const char *pattern, struct row row)
 {
-    struct buf words cleanup(buf_fini) = {0}, line cleanup(buf_fini) = {0};
+    struct buf words cleanup(buf_fini) = {}, line cleanup(buf_fini) = {};
     if (top_command(cli, pattern, row, &words) == 0)
         add_wrapped(s, p, STYLE_CYAN, top_command_line(&words, &line));
 }
@@ -180,7 +180,7 @@ static void add_help(const struct top_ui *ui, struct sheet *s)
 static void add_output(const struct top_ui *ui, struct sheet *s)
 {
     const struct top_child *c = &ui->action;
-    struct buf line cleanup(buf_fini) = {0};
+    struct buf line cleanup(buf_fini) = {};
     struct pen p = next_line(s);
     pen_text(&p, STYLE_DIM, TEXT("$ "));
     add_wrapped(s, p, STYLE_CYAN | STYLE_BOLD, top_command_line(&c->words, &line));

@@ -41,7 +41,7 @@ static void add_point(struct top_ui *ui, struct text frame)
  * are decompressed. */
 static void update_graphs(struct top_ui *ui)
 {
-    struct buf frame cleanup(buf_fini) = {0};
+    struct buf frame cleanup(buf_fini) = {};
     uint32_t shown = top_history_find(&ui->history, ui->frame_ms);
     if (ui->graphs_ms == ui->frame_ms)
         return;

@@ -24,7 +24,7 @@ void top_table_fini(struct top_table *t)
     free(take(t->lines));
 }
 
-/* ---- filtering and sorting --------------------------------------------------------------------------------------- */
+/* ---- filtering and sorting -------------------------------------------------------------------------------------- */
 
 uint64_t top_row_key(struct row row)
 {
@@ -138,8 +138,8 @@ void top_table_select(struct top_table *t, int64_t line)
 
 static void measure(struct top_table *t, const struct canvas *c)
 {
-    int widest[FIELDS_MAX] = {0};
-    uint64_t highest[FIELDS_MAX] = {0};
+    int widest[FIELDS_MAX] = {};
+    uint64_t highest[FIELDS_MAX] = {};
     for (uint32_t i = 0; i < t->count; i++) {
         struct text cells = t->lines[i].row.cells;
         for (struct cell cell; cell_next(&cells, &cell);)

@@ -19,7 +19,7 @@ static int list(struct trash *t)
 {
     struct out *o = trash_table(t);
     rec_for_each (attachment, m, &t->attachments.attachments) {
-        struct trash_entries l cleanup(trash_entries_fini) = {0};
+        struct trash_entries l cleanup(trash_entries_fini) = {};
         int r = trash_concerns(t, &m) ? trash_entries_load(t, &m, &l) : 0;
         if (r < 0) {
             cli_abandon(o);
@@ -52,7 +52,7 @@ static int purge_page(struct trash *t, uint32_t attachment, const struct trash_e
                       struct progress *p)
 {
     char packed[TRASH_PAGE * sizeof(uint64_t)];
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_trash_purge m = {t->head, attachment, {packed, 0}};
     struct msg_trash_purge_response a = {UINT64_MAX};
     for (size_t i = *at; i < l->count && m.removed.n < sizeof(packed); i++)
@@ -71,7 +71,7 @@ static int purge_page(struct trash *t, uint32_t attachment, const struct trash_e
 
 static int purge_attachment(struct trash *t, const struct rec_attachment *m, struct progress *p)
 {
-    struct trash_entries l cleanup(trash_entries_fini) = {0};
+    struct trash_entries l cleanup(trash_entries_fini) = {};
     int r = trash_entries_load(t, m, &l);
     for (size_t i = 0; r == 0 && i < l.count; i++)
         if (p && trash_is_meant(t, &l.all[i]))
@@ -95,7 +95,7 @@ void trash_print_limit(struct cli *cli, const struct rec_attachment *m)
 
 void trash_print_limit_at(struct cli *cli, struct curvine *cv, const char *path)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     if (cli_attachment_list(cv, &body, &list) < 0)
         return;
@@ -141,7 +141,7 @@ int cmd_trash_purge(struct cli *cli, int argc, char **argv)
 
 static int query_keep(struct trash *t, const struct rec_attachment *attachment, uint64_t *ret_ms)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_trash_list m = {t->head, attachment->attachment, UINT64_MAX};
     struct msg_trash_list_response a;
     int r = client_query(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
@@ -155,7 +155,7 @@ static int query_keep(struct trash *t, const struct rec_attachment *attachment, 
 
 static int set_keep(struct trash *t, uint64_t keep_ms)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct rec_attachment attachment;
     int status = trash_attachment(t, &attachment);
     if (status != CLI_OK)

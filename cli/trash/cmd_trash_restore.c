@@ -90,7 +90,7 @@ static void task_run(struct thread_task *task)
 {
     struct task *k cleanup(freep) = container_of(task, struct task, task);
     struct restore *x = k->restore;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     int r = client_query(x->t->cv, MSG_trash_restore, msg_trash_restore_desc(), &k->message, 0, &body);
     bool directory = S_ISDIR(k->entry->mode);
     if (r == 0)
@@ -151,7 +151,7 @@ static int restore_all(struct restore *x, const struct trash_entries *l)
 static int restore(struct restore *x)
 {
     struct trash *t = x->t;
-    struct trash_entries l cleanup(trash_entries_fini) = {0};
+    struct trash_entries l cleanup(trash_entries_fini) = {};
     if (t->to && (!path_is_within(text_of(x->to), x->attachment.path) || strlen(x->to) == x->attachment.path.n))
         return cli_usage(t->cli, "--to: expected a path below :" TEXT_FMT, TEXT_ARG(x->attachment.path));
     int r = trash_entries_load(t, &x->attachment, &l);

@@ -61,7 +61,7 @@ bool trash_is_meant(const struct trash *t, const struct trash_entry *e);
 struct out *trash_table(struct trash *t);
 void trash_row(struct out *o, const struct trash_entry *e);
 
-/* ---- trash.c; the functions that return a status report their failures ------------------------------------------- */
+/* ---- trash.c; the functions that return a status report their failures ------------------------------------------ */
 
 int trash_read_flags(struct trash *t);
 /* Resolves an argument to a path of the namespace. It is ":/PATH", or a path below a mount of this host. It need not

@@ -58,9 +58,9 @@ static int remember(struct finder *f, uint64_t inode, uint64_t parent, struct te
  * parent instead. */
 static int read_directory(struct finder *f, uint64_t inode, uint64_t *ret_parent)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     char after[NAME_MAX + 1] = "";
-    for (struct msg_readdir_response a = {0}; !a.end; body.n = 0) {
+    for (struct msg_readdir_response a = {}; !a.end; body.n = 0) {
         const struct msg_readdir m = {
             .head = f->t->head, .inode = inode, .after = text_of(after), .max_entries = ret_parent != NULL};
         int r = client_query(f->t->cv, MSG_readdir, msg_readdir_desc(), &m, 0, &body);
@@ -83,7 +83,7 @@ static int read_directory(struct finder *f, uint64_t inode, uint64_t *ret_parent
  * found by listing, since a key that is restricted to a subtree cannot list the directories above it. */
 static int remember_way(struct finder *f)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_lookup m = {.head = f->t->head, .parent = f->attachment->inode};
     const char *rest = f->t->path + min(strlen(f->t->path), (size_t)f->attachment->path.n);
     for (; *rest; rest += 1 + m.name.n, body.n = 0) {
@@ -117,7 +117,7 @@ static int find_directory(struct finder *f, uint64_t inode)
 /* Builds the full path of an entry. On entry, e->path holds only the name. */
 static int complete_path(struct finder *f, struct trash_entry *e)
 {
-    struct buf path cleanup(buf_fini) = {0};
+    struct buf path cleanup(buf_fini) = {};
     const char *names[DEPTH_MAX];
     size_t depth = 0;
     names[depth++] = e->path;
@@ -156,11 +156,11 @@ static int add_entry(struct finder *f, struct trash_entries *l, const struct rec
 int trash_entries_load(struct trash *t, const struct rec_attachment *attachment, struct trash_entries *ret)
 {
     struct finder f cleanup(finder_fini) = {.t = t, .attachment = attachment};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_trash_list m = {t->head, attachment->attachment, max(t->first_ns, (uint64_t)1)};
     int r = link_table_init(&f.directories);
     for (; r == 0 && m.from_ns; body.n = 0) {
-        struct msg_trash_list_response a = {0};
+        struct msg_trash_list_response a = {};
         r = client_query(t->cv, MSG_trash_list, msg_trash_list_desc(), &m, 0, &body);
         if (r == 0)
             r = msg_trash_list_response_decode(body.p, body.n, &a);

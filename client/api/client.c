@@ -40,7 +40,7 @@ static void open_session(struct curvine *cv);
 static void ready(struct curvine *cv);
 static void client_lost_session(struct curvine *cv);
 
-/* ---- finding the leader ---------------------------------------------------------------------------------------------- */
+/* ---- finding the leader ----------------------------------------------------------------------------------------- */
 
 static struct rpc_client *current(struct curvine *cv)
 {
@@ -122,7 +122,7 @@ static void client_want(struct curvine *cv)
     rpc_leader_find(cv->leader);
 }
 
-/* ---- the session --------------------------------------------------------------------------------------------------------- */
+/* ---- the session ------------------------------------------------------------------------------------------------ */
 
 static void reset_slots(struct curvine *cv, uint32_t count)
 {
@@ -366,7 +366,7 @@ static const struct client_session_ops session_ops = {.want = client_want,
                                                       .reassert = client_reopen_some,
                                                       .replay = client_replay};
 
-/* ---- opening and closing ---------------------------------------------------------------------------------------------------- */
+/* ---- opening and closing ---------------------------------------------------------------------------------------- */
 
 /* Starts the search for the leading master. known: names the only acceptable cluster; may be NULL. */
 static int find_masters(struct curvine *cv, const char *masters, const struct resume_session *known)
@@ -511,7 +511,7 @@ static const char *program_name(void)
 static int read_options(const struct curvine_options *options, size_t size, struct curvine_options *ret)
 {
     const uint8_t *p = (const uint8_t *)options;
-    *ret = (struct curvine_options){0};
+    *ret = (struct curvine_options){};
     if (!options)
         return 0;
     if (size < OPTIONS_SIZE_FIRST)
@@ -612,12 +612,12 @@ static int open_handle(const struct curvine_options *options, const char *master
 int curvine_open_sized(const struct curvine_options *options, size_t options_size, struct curvine **ret)
 {
     struct curvine_options known;
-    struct buf masters cleanup(buf_fini) = {0};
+    struct buf masters cleanup(buf_fini) = {};
     struct auth_ring *ring cleanup(drop_ring) = NULL;
     int r = read_options(options, options_size, &known);
     if (r == 0)
         r = client_find(&known, &masters, &ring);
-    return r < 0 ? r : open_handle(&known, (const char *)masters.p, &ring, &(struct client_resume){0}, NULL, ret);
+    return r < 0 ? r : open_handle(&known, (const char *)masters.p, &ring, &(struct client_resume){}, NULL, ret);
 }
 
 int client_open_resumable(const struct curvine_options *options, struct resume_session *state, struct change_log *log,
@@ -633,10 +633,10 @@ int client_open_resumable(const struct curvine_options *options, struct resume_s
 int client_can_resume(const struct curvine_options *options, const struct resume_session *state)
 {
     const struct msg_session_resume m = {.head = {.uid = geteuid(), .gid = getegid()}};
-    struct buf response cleanup(buf_fini) = {0};
+    struct buf response cleanup(buf_fini) = {};
     struct curvine *cv;
     struct auth_ring *ring = auth_process_ring();
-    int r = open_handle(options, options->masters, &ring, &(struct client_resume){0}, state, &cv);
+    int r = open_handle(options, options->masters, &ring, &(struct client_resume){}, state, &cv);
     if (r < 0)
         return r;
     r = client_query(cv, MSG_session_resume, msg_session_resume_desc(), &m, 0, &response);

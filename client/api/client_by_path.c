@@ -61,7 +61,7 @@ static void on_done(struct path_call *p, int result)
 
 static void submit_step(struct path_call *p, struct curvine_text name, struct curvine_text value)
 {
-    struct curvine_request step = {0};
+    struct curvine_request step = {};
     memcpy(&step, p->request, offsetof(struct curvine_request, handle));
     step.inode = p->attr.inode;
     step.inode2 = p->inode2;

@@ -105,7 +105,7 @@ static void send_changes(struct client_delegation *c)
     c->reporting = m.session;
     if (m.changes.count)
         c->sent_ns = clock_ns();
-    c->call = (struct client_master_call){0};
+    c->call = (struct client_master_call){};
     client_master_call(c->cv, &c->call, MSG_changes, false, true, msg_changes_desc(), &m, UINT64_MAX, on_report_done);
 }
 
@@ -150,7 +150,7 @@ static void wake_waiting(struct client_delegation *c)
 static void on_report_done(struct client_master_call *m, int result)
 {
     struct client_delegation *c = container_of(m, struct client_delegation, call);
-    struct msg_changes_response a = {0};
+    struct msg_changes_response a = {};
     bool current = c->cv->delegation_ops && c->reporting == c->cv->session;
     if (result == 0)
         result = msg_changes_response_decode(m->response.p, m->response.n, &a);
@@ -175,7 +175,7 @@ static void on_report_done(struct client_master_call *m, int result)
 static void deliver_response(struct client_delegation *c, struct client_call *call, const struct delegation_request *q)
 {
     struct buf body = c->response;
-    c->response = (struct buf){0};
+    c->response = (struct buf){};
     call->sent_ns = q->now_ns;
     client_call_on_response(
         call, q->result,
@@ -377,9 +377,9 @@ bool client_cached_lookup(struct curvine *cv, struct curvine_request *q, uint64_
 struct delegation_state client_delegation_state(struct curvine *cv)
 {
     if (!cv->delegation)
-        return (struct delegation_state){0};
+        return (struct delegation_state){};
     const struct delegations *delegations = lock(cv->delegation);
-    const struct delegation_state s = delegations ? delegation_state(delegations) : (struct delegation_state){0};
+    const struct delegation_state s = delegations ? delegation_state(delegations) : (struct delegation_state){};
     unlock(cv->delegation);
     return s;
 }

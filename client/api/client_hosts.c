@@ -76,12 +76,12 @@ int curvine_hosts(struct curvine_file *file, uint64_t offset, uint64_t n,
 static int emit_pages(struct curvine *cv, struct msg_readdir *request, struct text last,
                       int (*file)(uint64_t inode, uint64_t size, void *arg), struct range *range)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_readdir_response page;
     struct rec_layout layout;
     do {
         struct buf before = body; /* request->after points into the previous page's body */
-        body = (struct buf){0};
+        body = (struct buf){};
         int r = client_query(cv, MSG_readdir, msg_readdir_desc(), request, 0, &body);
         buf_fini(&before);
         if (r < 0 || (r = msg_readdir_response_decode(body.p, body.n, &page)) < 0)
@@ -107,7 +107,7 @@ int curvine_list_hosts(struct curvine *cv, const struct curvine_caller *caller, 
 {
     struct cluster_map map cleanup(cluster_map_fini) = {.count = 0};
     struct range range = {&map, 0, UINT64_MAX, each, arg};
-    struct curvine_attr attr = {0};
+    struct curvine_attr attr = {};
     const struct client_thread before = client_thread;
     client_thread = (struct client_thread){.caller = caller, .head_flags = OP_KNOWN};
     int r = curvine_stat(cv, directory, CURVINE_FOLLOW, &attr) ?: cluster_map_get(cv, &map);

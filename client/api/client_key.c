@@ -9,7 +9,7 @@
 
 int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct auth_key *ret)
 {
-    struct buf body cleanup(auth_buf_wipe) = {0}, clear cleanup(auth_buf_wipe) = {0};
+    struct buf body cleanup(auth_buf_wipe) = {}, clear cleanup(auth_buf_wipe) = {};
     struct auth_key ours cleanup(auth_key_wipe);
     struct msg_key_secret_response a;
     int r = client_query(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id, holder}, 0, &body);
@@ -29,7 +29,7 @@ int client_key_fetch(struct curvine *cv, struct text id, uint64_t holder, struct
 
 int client_key_subtree(struct curvine *cv, struct text id, struct buf *path)
 {
-    struct buf body cleanup(auth_buf_wipe) = {0};
+    struct buf body cleanup(auth_buf_wipe) = {};
     struct msg_key_secret_response a;
     int r = client_query(cv, MSG_key_secret, msg_key_secret_desc(), &(struct msg_key_secret){id}, 0, &body);
     if (r < 0 || (r = msg_key_secret_response_decode(body.p, body.n, &a)) < 0)

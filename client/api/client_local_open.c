@@ -272,7 +272,7 @@ bool client_local_open_pass(struct curvine *cv, const struct curvine_caller *cal
 static int set_single_use(struct client_call *call, enum catalog_single_use use)
 {
     const struct wire_desc *desc = message_desc(call->lead.type);
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     union {
         struct msg_lookup lookup;
         struct msg_open open;
@@ -312,8 +312,8 @@ static void request_single(struct client_local_open *o, struct client_call *call
 /* Stores the response's single entry in the catalog. Returns whether the response has one. */
 static bool put_response(struct client_local_open *o, const struct client_call *call, const struct rpc_frame *f)
 {
-    struct msg_lookup_response lookup = {0};
-    struct msg_open_response open = {0};
+    struct msg_lookup_response lookup = {};
+    struct msg_open_response open = {};
     const bool opens = call->lead.type == MSG_open;
     (void)(opens ? msg_open_response_decode(f->body, f->header.body_len, &open)
                  : msg_lookup_response_decode(f->body, f->header.body_len, &lookup));
@@ -330,7 +330,7 @@ static bool put_response(struct client_local_open *o, const struct client_call *
 static bool serve_record(struct client_call *call)
 {
     struct curvine *cv = call->cv;
-    struct buf record cleanup(buf_fini) = {0};
+    struct buf record cleanup(buf_fini) = {};
     struct msg_getxattr m;
     if (!catalog_of(cv) || clock_ns() >= cv->notices.until_ns ||
         msg_getxattr_decode(call->lead.body.p, call->lead.body.n, &m) < 0 || !text_equal(m.name, TEXT(OBJECT_XATTR)) ||
@@ -478,8 +478,8 @@ static void on_renewed(struct client_master_call *m, int result);
 
 static void renew_next(struct client_local_open *o)
 {
-    struct buf list cleanup(buf_fini) = {0};
-    struct msg_catalog_renew m = {0};
+    struct buf list cleanup(buf_fini) = {};
+    struct msg_catalog_renew m = {};
     uint32_t count = 0;
     for (struct rec_catalog_use use; o->due.n && count < CATALOG_RENEW_MAX;) {
         o->due.n -= sizeof(use);

@@ -54,7 +54,7 @@ static void acknowledge_finished(struct loop_timer *timer)
     for (uint64_t now = clock_ns(); s->older.stamp || s->newer.stamp; s->older.stamp = 0) {
         if (!s->older.stamp) {
             s->older = s->newer;
-            s->newer = (struct client_unacked_notices){0};
+            s->newer = (struct client_unacked_notices){};
         }
         uint64_t waited = now - s->older.since_ns;
         if ((s->recalled && waited < PATIENCE_RECALL_MS * NS_PER_MS) ||
@@ -148,7 +148,7 @@ void client_notices_lost(struct curvine *cv)
     s->until_ns = 0;
     cv->ticket_seed = 0;
     client_lights_all_changed(cv); /* the next leader must learn which light files are open */
-    s->older = s->newer = (struct client_unacked_notices){0};
+    s->older = s->newer = (struct client_unacked_notices){};
     loop_timer_stop(cv->loop, &s->timer);
 }
 

@@ -118,7 +118,7 @@ static struct client_stamp stamp_of(const struct client_seg *s, bool punched)
 {
     const struct client_block *b = s->local;
     return s->kind == SEG_FILE ? (struct client_stamp){b->trust.word, b->trust.generation, punched}
-                               : (struct client_stamp){0};
+                               : (struct client_stamp){};
 }
 
 static int64_t read_light(struct curvine_file *f, uint64_t offset, uint32_t length, struct curvine_piece *piece,
@@ -130,7 +130,7 @@ static int64_t read_light(struct curvine_file *f, uint64_t offset, uint32_t leng
     const uint32_t at = (uint32_t)min(offset, (uint64_t)content->n), n = min(length, content->n - at);
     *piece = (struct curvine_piece){.p = content->p + at, .fd = -1, .n = n};
     if (stamp)
-        *stamp = (struct client_stamp){0};
+        *stamp = (struct client_stamp){};
     if (!n)
         client_bytes_unref(take(content));
     client_report_read(f->cv, curvine_file_inode(f), n);

@@ -41,7 +41,7 @@ static void staged_found(struct path_call *p, int result)
 {
     p->inode2 = p->attr.inode;
     if (result == 0)
-        result = client_path_split(p->path2, &(struct text){0}, &p->last2);
+        result = client_path_split(p->path2, &(struct text){}, &p->last2);
     result < 0 ? path_end(p, result) : path_find_place(p, place_found);
 }
 

@@ -76,7 +76,7 @@ void client_results_copy(struct curvine_request *q)
     if (q->result < 0 && !is_explained(q->result)) {
         q->entries = NULL;
         q->entry_count = 0;
-        q->data = q->rest = (struct curvine_text){0};
+        q->data = q->rest = (struct curvine_text){};
     }
 }
 
@@ -87,7 +87,7 @@ void curvine_request_free(struct curvine_request *q)
     q->owned = NULL;
     q->entries = NULL;
     q->entry_count = 0;
-    q->data = q->rest = (struct curvine_text){0};
+    q->data = q->rest = (struct curvine_text){};
 }
 
 /* ---- queues ---- */

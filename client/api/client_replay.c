@@ -71,8 +71,8 @@ static int replay_message_init(struct replay_message *r, const struct change_log
  * open files of cv get the error; cv may be NULL. */
 static uint32_t report_lost(struct curvine *cv, const struct change_log *log, uint64_t number)
 {
-    struct buf bytes cleanup(buf_fini) = {0};
-    struct wire_list kept = {0};
+    struct buf bytes cleanup(buf_fini) = {};
+    struct wire_list kept = {};
     uint32_t count = number && change_log_used(log) && change_log_all(log, &bytes, &kept) < 0;
     rec_for_each (provisional, c, &kept) {
         struct client_inode *in = cv && c.type != MSG_unlink ? client_inode_find(cv, c.provision.inode) : NULL;
@@ -109,7 +109,7 @@ static void on_replayed(struct client_master_call *m, int result);
 static void send_replay(struct curvine *cv)
 {
     struct client_provisional *p = &cv->provisional;
-    struct replay_message r cleanup(replay_message_fini) = {0};
+    struct replay_message r cleanup(replay_message_fini) = {};
     struct client_master_call *m = calloc(1, sizeof(*m));
     p->replaying = m && replay_message_init(&r, p->log) == 0;
     if (!p->replaying)
@@ -141,7 +141,7 @@ static void on_replayed(struct client_master_call *m, int result)
 {
     struct curvine *cv = m->user;
     struct client_provisional *p = &cv->provisional;
-    struct msg_replay_response a = {0};
+    struct msg_replay_response a = {};
     bool current = m->q.offset == p->log->session;
     if (result == 0)
         result = msg_replay_response_decode(m->response.p, m->response.n, &a);
@@ -165,8 +165,8 @@ void client_replay(struct curvine *cv)
 
 int client_provisional_finish(struct curvine *cv, struct change_log *log)
 {
-    struct replay_message r cleanup(replay_message_fini) = {0};
-    struct buf body cleanup(buf_fini) = {0};
+    struct replay_message r cleanup(replay_message_fini) = {};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_replay_response a;
     int error = replay_message_init(&r, log);
     if (error == 0)

@@ -59,7 +59,7 @@ void curvine_submit(struct curvine *cv, struct curvine_request *q)
     if (q->queue) {
         q->done = client_queue_put;
         q->owned = NULL;
-        q->data = q->rest = (struct curvine_text){0};
+        q->data = q->rest = (struct curvine_text){};
     }
     client_request_start(cv, q, q->queue);
 }

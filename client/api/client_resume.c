@@ -154,7 +154,7 @@ void client_resume_continue(struct curvine *cv)
     struct client_resume *r = &cv->resume;
     const struct rec_op_head head = {.uid = geteuid(), .gid = getegid()};
     struct msg_changes changes = {.head = head, .session = cv->session, .last = r->refused};
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     uint64_t now = clock_ns();
     if (rpc_call_busy(&cv->session_call))
         return;

@@ -174,8 +174,8 @@ static int take_attachments(struct client_call *call, int result, const struct r
 
 static void on_attachments(struct path_call *p, int result)
 {
-    struct msg_attachment_list_response list = {0};
-    struct buf names cleanup(buf_fini) = {0};
+    struct msg_attachment_list_response list = {};
+    struct buf names cleanup(buf_fini) = {};
     unsigned count = 0;
     if (result == 0)
         result = msg_attachment_list_response_decode(p->step.data.p, p->step.data.n, &list);
@@ -401,7 +401,7 @@ static void continue_walk(struct path_call *p)
         if (p->attr.inode && S_ISLNK(p->attr.mode) && client_walk_follows(&p->walk, left))
             return path_step(p, &(struct curvine_request){.op = CURVINE_READLINK, .inode = p->attr.inode}, on_target);
         if (p->attr.inode && !left) {
-            const struct curvine_text none = {0};
+            const struct curvine_text none = {};
             if (!has_more_names(p, client_walk_found(&p->walk, &p->attr, none, none)))
                 return;
             continue;

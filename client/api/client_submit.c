@@ -188,7 +188,7 @@ static struct client_call *prepare(struct curvine *cv, struct curvine_request *q
 
 void client_submit(struct curvine *cv, struct curvine_request *q, uint32_t head_flags)
 {
-    client_submit_for(cv, q, head_flags, (struct client_job){0});
+    client_submit_for(cv, q, head_flags, (struct client_job){});
 }
 
 void client_submit_for(struct curvine *cv, struct curvine_request *q, uint32_t head_flags, struct client_job job)
@@ -204,7 +204,7 @@ static enum client_light_way open_light(struct curvine *cv, struct curvine_reque
     struct client_local_find found;
     if (!client_local_open_find(cv, q, &found))
         return LIGHT_DECLINED;
-    struct client_call *call = prepare(cv, q, head_flags, (struct client_job){0});
+    struct client_call *call = prepare(cv, q, head_flags, (struct client_job){});
     const bool is_open = call->result == 0 && client_local_open_light(call, &found);
     buf_fini(&call->lead.body);
     return is_open ? LIGHT_ENDED : LIGHT_DECLINED;
@@ -243,7 +243,7 @@ void client_submit_once(struct curvine *cv, struct curvine_request *q, struct re
     bool only_opens = q->op == CURVINE_OPEN && stage == RESUME_ENDED && record->result == 0 && !record->handle;
     if (only_opens) /* do not truncate again: a delegation has logged the truncation */
         q->flags &= ~(uint32_t)O_TRUNC;
-    struct client_call *call = prepare(cv, q, 0, (struct client_job){0});
+    struct client_call *call = prepare(cv, q, 0, (struct client_job){});
     call->record = call->once ? record : NULL;
     call->repeats_open = opens(q) && stage != RESUME_NEW;
     if (stage == RESUME_SENT) {

@@ -45,7 +45,7 @@ uint64_t client_ticket_salt_of_etag(uint32_t uid, uint64_t size, struct text eta
 
 bool client_ticket_is_empty(const struct curvine_ticket *ticket)
 {
-    return memcmp(ticket, &(struct curvine_ticket){0}, sizeof(*ticket)) == 0;
+    return memcmp(ticket, &(struct curvine_ticket){}, sizeof(*ticket)) == 0;
 }
 
 /* Returns the seed that binds tickets to the cluster. Another cluster, or this one after a restore, gives the same
@@ -70,7 +70,7 @@ static struct curvine_ticket encode_ticket(struct curvine *cv, uint64_t salt, st
     struct curvine_ticket ticket;
     t->checksum = checksum_of(cv, salt, t);
     if (!cv->ticket_seed) /* without a leader there is no seed, so the ticket stays empty */
-        return (struct curvine_ticket){0};
+        return (struct curvine_ticket){};
     memcpy(&ticket, t, sizeof(ticket));
     return ticket;
 }
@@ -93,7 +93,7 @@ struct curvine_ticket client_ticket_of(const struct curvine_file *f, uint64_t sa
     const struct client_object *o = client_object_of(f);
     struct ticket t = {.inode = curvine_file_inode(f), .directory_state = directory_state, .ctime_ns = ctime_ns};
     if (o ? !o->layout.base_bytes : !is_object(f->inode))
-        return (struct curvine_ticket){0};
+        return (struct curvine_ticket){};
     t.size = o ? o->attr.size : f->inode->layout.size;
     t.version = o ? o->attr.version : f->inode->layout.version;
     t.base_version = o ? o->layout.base_version : f->inode->layout.base_version;
@@ -291,7 +291,7 @@ struct curvine_file *client_ticket_open(struct curvine *cv, const struct curvine
                                         struct curvine_attr *ret_attr)
 {
     struct ticket t;
-    struct buf none = {0};
+    struct buf none = {};
     assert_on_loop(cv->loop);
     if (!decode_ticket(cv, salt, ticket, &t) || !t.inode)
         return NULL;
@@ -328,5 +328,5 @@ struct curvine_file *client_ticket_open_light(struct curvine *cv, const struct c
         return NULL;
     const struct client_object o = object_of(&t, caller);
     *ret_attr = o.attr;
-    return client_light_open(cv, &o, stamp, &(struct buf){0});
+    return client_light_open(cv, &o, stamp, &(struct buf){});
 }

@@ -130,7 +130,7 @@ void client_ticket_fill(struct loop_job *job)
     struct path_call *p = container_of(job, struct path_call, end_job);
     const struct curvine_request *q = p->request;
     const uint32_t count = q->name.n / sizeof(struct curvine_sample);
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     uint8_t groups[4 * CLIENT_GROUPS_MAX];
     struct fill *f cleanup(freep) = calloc(1, sizeof(*f) + count * sizeof(*f->samples));
     p->may_end = true;

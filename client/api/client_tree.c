@@ -24,7 +24,7 @@ int tree_measure(struct curvine *cv, const struct curvine_caller *caller, const 
                  struct tree_size *ret)
 {
     struct curvine_request top = {.op = CURVINE_GETATTR, .caller = caller, .path = path, .path_flags = path_flags};
-    struct tree_size t = {0};
+    struct tree_size t = {};
     int r = curvine_run(cv, &top);
     if (r == 0)
         r = tree_walk_run(&(struct tree_walk){cv, caller, TREE_BEFORE, UINT32_MAX, count, &t, &top.attr}, path, NULL,
@@ -37,7 +37,7 @@ int tree_measure(struct curvine *cv, const struct curvine_caller *caller, const 
 int curvine_tree_size(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t *ret_files,
                       uint64_t *ret_directories, uint64_t *ret_bytes)
 {
-    struct tree_size t = {0};
+    struct tree_size t = {};
     int r = tree_measure(cv, caller, path, 0, &t);
     if (r < 0)
         return r;

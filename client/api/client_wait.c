@@ -27,7 +27,7 @@ static void prepare(struct curvine *cv, struct curvine_request *q, struct client
     q->done = on_done;
     q->user = w;
     q->owned = NULL;
-    q->data = q->rest = (struct curvine_text){0};
+    q->data = q->rest = (struct curvine_text){};
 }
 
 void client_run_start(struct curvine *cv, struct curvine_request *q, struct client_waiter *w)
@@ -103,7 +103,7 @@ int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc
     struct client_op op = {.name = message_name(type), .type = type};
     struct client_waiter w;
     struct curvine_request q = {.timeout_ms = timeout_ms, .done = on_query_done, .user = &w};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     int r = client_is_inherited(cv) ? -CV_FORKED : wire_encode(desc, record, &body);
     if (r < 0)
         return r;

@@ -113,7 +113,7 @@ static int follow(struct client_walk *w, struct curvine_text unwalked, struct cu
     if (target.n == 0)
         return -ENOENT;
     w->given = min(w->given, count_components((struct text){unwalked.p, unwalked.n}) + count_rest(w));
-    struct buf rest = {0};
+    struct buf rest = {};
     int r = buf_append(&rest, target.p, target.n);
     r = r ? r : buf_append(&rest, "/", 1);
     r = r ? r : buf_append(&rest, unwalked.p, unwalked.n);

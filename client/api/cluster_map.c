@@ -20,8 +20,8 @@
 
 int cluster_map_get(struct curvine *cv, struct cluster_map *ret)
 {
-    struct cluster_map m = {0};
-    struct msg_workers request = {0};
+    struct cluster_map m = {};
+    struct msg_workers request = {};
     int r = client_query(cv, MSG_workers, msg_workers_desc(), &request, 0, &m.body);
     if (r == 0)
         r = msg_workers_response_decode(m.body.p, m.body.n, &m.response);
@@ -179,7 +179,7 @@ int cluster_each_block(struct curvine *cv, const struct cluster_map *m, uint64_t
                        int (*each)(const struct block_place *b, void *arg), void *arg)
 {
     for (uint32_t next = 0;;) {
-        struct buf body cleanup(buf_fini) = {0};
+        struct buf body cleanup(buf_fini) = {};
         struct msg_layout request = {.head = client_thread_head(), .inode = inode, .first_block = next};
         struct msg_layout_response response;
         int r = client_query(cv, MSG_layout, msg_layout_desc(), &request, 0, &body);

@@ -132,7 +132,7 @@ static const struct held_directory *take_due(struct tree_level *l)
     if (!l->held.n)
         return NULL;
     const struct held_directory *h = (const struct held_directory *)(l->held.p + l->held.n) - 1;
-    const struct curvine_text name = l->next ? l->next->name : (struct curvine_text){0};
+    const struct curvine_text name = l->next ? l->next->name : (struct curvine_text){};
     if (name.n > h->name_n && memcmp(name.p, l->held_name, h->name_n) == 0 && (unsigned char)name.p[h->name_n] < '/')
         return NULL;
     l->held.n -= sizeof(*h);
@@ -219,7 +219,7 @@ void tree_walker_fini(struct tree_walker *w)
 
 int tree_walk_run(const struct tree_walk *how, const char *path, char *error_path, size_t size)
 {
-    struct tree_walker w cleanup(tree_walker_fini) = {0};
+    struct tree_walker w cleanup(tree_walker_fini) = {};
     int r = tree_walker_start(&w, how, path);
     while (r == 0 && w.level)
         r = tree_walker_step(&w);

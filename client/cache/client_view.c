@@ -180,7 +180,7 @@ void client_view_forget(struct client_view *v, uint64_t directory, struct text n
     struct view_inode *d = inode_find(v, directory);
     struct view_name *e = name_find(v, hash_bytes(directory, name.p, name.n), directory, name);
     if (d)
-        *d = (struct view_inode){0};
+        *d = (struct view_inode){};
     if (e)
         e->child = UNKNOWN;
     pthread_mutex_unlock(&v->lock);

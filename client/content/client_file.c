@@ -14,7 +14,7 @@
 #include "client/client_open_file.h"
 #include "wire/catalog.h"
 
-/* ---- files ---------------------------------------------------------------------------------------------------------- */
+/* ---- files ------------------------------------------------------------------------------------------------------ */
 
 /* Applies the layout in an open's response. With O_TRUNC, our earlier writes are dropped. Otherwise it is treated
  * like a response to MSG layout. */
@@ -121,7 +121,7 @@ struct curvine_file *client_file_of_object(struct curvine *cv, const struct clie
     struct curvine_file *f = file_new(cv, &q, o, &r);
     if (f) {
         f->unsent_open = *unsent_open;
-        *unsent_open = (struct buf){0};
+        *unsent_open = (struct buf){};
     }
     return f;
 }
@@ -244,7 +244,7 @@ void client_on_late_response(const struct rpc_frame *f, void *user)
         client_handle_back(user, made.attr.inode, made.handle);
 }
 
-/* ---- any thread -------------------------------------------------------------------------------------------------------------------------- */
+/* ---- any thread ------------------------------------------------------------------------------------------------- */
 
 void client_file_copies(struct curvine_file *file, struct client_original original)
 {

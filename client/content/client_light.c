@@ -161,7 +161,7 @@ struct curvine_file *client_light_open(struct curvine *cv, const struct client_o
     const bool enters = s->stamp == stamp && !client_inode_exists(cv, o->attr.inode);
     if (enters) {
         l->file.unsent_open = *unsent_open;
-        *unsent_open = (struct buf){0};
+        *unsent_open = (struct buf){};
         link_table_add(&s->files, &l->link, o->attr.inode);
         list_push_back(&s->by_age, &l->by_age);
     }

@@ -32,7 +32,7 @@
 static void start(struct client_call *call);
 static void on_master_call(struct curvine_request *q);
 
-/* ---- slots ------------------------------------------------------------------------------------------------------------ */
+/* ---- slots ------------------------------------------------------------------------------------------------------ */
 
 /* Returns whether the call may use this slot of the session; a slot carries one mutation at a time. The last of several
  * slots is reserved for write grants and commits. Other changes may wait for an upload that waits for our writes, so
@@ -250,7 +250,7 @@ void client_call_ended(struct rpc_leader_call *lead, int result, const struct rp
     }
 }
 
-/* ---- sending ---------------------------------------------------------------------------------------------------------------- */
+/* ---- sending ---------------------------------------------------------------------------------------------------- */
 
 /* Returns whether the call fails with its session, and is not resent under the next. These messages describe handles
  * and uncommitted writes as they were in one session, so their senders compose them anew. */
@@ -347,7 +347,7 @@ void client_calls_fail(struct curvine *cv, int result)
             client_call_finish(container_of(lists[i]->next, struct client_call, lead.link), result);
 }
 
-/* ---- from any thread ------------------------------------------------------------------------------------------------------------ */
+/* ---- from any thread -------------------------------------------------------------------------------------------- */
 
 static void on_submitted(struct loop_job *job)
 {
@@ -379,7 +379,7 @@ void client_submit_encoded(struct curvine *cv, struct curvine_request *q, const 
 {
     struct client_call *call = client_call_init(cv, q, op);
     call->lead.body = *body;
-    *body = (struct buf){0};
+    *body = (struct buf){};
     call->response = response;
     call->plain = plain;
     call->once = op->mutation;
@@ -397,7 +397,7 @@ void client_master_call(struct curvine *cv, struct client_master_call *m, uint16
                         const struct wire_desc *desc, const void *record, uint64_t deadline_ns,
                         void (*done)(struct client_master_call *m, int result))
 {
-    struct buf body = {0};
+    struct buf body = {};
     uint64_t now = clock_ns();
     uint64_t left_ms = deadline_ns > now ? (deadline_ns - now) / NS_PER_MS + 1 : 1;
     m->op = (struct client_op){.name = message_name(type), .type = type, .mutation = mutation};

@@ -24,7 +24,7 @@
              e_ != &(h)->files[i_] && ((b) = list_entry(e_, struct client_backing, link), true);                       \
              e_ = next_, next_ = e_->next)
 
-/* ---- the table -------------------------------------------------------------------------------------------------------- */
+/* ---- the table -------------------------------------------------------------------------------------------------- */
 
 static struct list *bucket(const struct client_holds *h, uint64_t file)
 {
@@ -76,7 +76,7 @@ void client_backing_unref(struct client_backing *b)
 
 void client_holds_init(struct client_holds *h)
 {
-    *h = (struct client_holds){0};
+    *h = (struct client_holds){};
     list_init(&h->openings);
 }
 
@@ -109,7 +109,7 @@ void client_holds_forget(struct client_holds *h)
     h->lost = 0;
 }
 
-/* ---- calls of block_open ------------------------------------------------------------------------------------------------ */
+/* ---- calls of block_open ---------------------------------------------------------------------------------------- */
 
 int client_opening_begin(struct client_holds *h, struct client_opening *o, struct client_backing *have)
 {

@@ -164,7 +164,7 @@ static struct text name_in(uint16_t type, const struct buf *body)
 static void keep_slow(struct curvine *cv, struct rec_history_entry e, enum hop hop, uint64_t began_ns)
 {
     struct client_report *p = cv->report;
-    struct buf hops cleanup(buf_fini) = {0}, entry cleanup(buf_fini) = {0};
+    struct buf hops cleanup(buf_fini) = {}, entry cleanup(buf_fini) = {};
     char host[64] = "";
     bool queried_store = false;
     if (rec_hop_append(&hops, &(struct rec_hop){text_of(hop_names[hop]), clock_ns() - began_ns}) < 0)
@@ -280,7 +280,7 @@ void client_report_waited(struct curvine *cv, uint64_t inode, uint64_t worker, u
 uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns, bool *ret_queried_store)
 {
     struct client_report *p = cv->report;
-    struct long_wait longest = {0};
+    struct long_wait longest = {};
     if (!p)
         return 0;
     pthread_mutex_lock(&p->waits_lock);
@@ -296,12 +296,12 @@ uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns
 
 static void add_hot(struct client_report *p, struct rows *w)
 {
-    struct heat all[4 * SHARD_SLOTS] = {0};
+    struct heat all[4 * SHARD_SLOTS] = {};
     for (struct shard *s = p->shards; s < p->shards + SHARDS; s++) {
         pthread_mutex_lock(&s->lock);
         for (unsigned i = 0; s->used && i < SHARD_SLOTS; i++) {
             heat_count(all, array_size(all), &s->slots[i]);
-            s->slots[i] = (struct heat){0};
+            s->slots[i] = (struct heat){};
         }
         s->used = false;
         pthread_mutex_unlock(&s->lock);
@@ -334,7 +334,7 @@ static void add_ops(struct client_report *p, struct reporter *r, bool own)
 
 static struct heat total_of(struct client_report *p)
 {
-    struct heat total = {0};
+    struct heat total = {};
     for (struct shard *s = p->shards; s < p->shards + SHARDS; s++) {
         pthread_mutex_lock(&s->lock);
         heat_sum(&total, &s->total);

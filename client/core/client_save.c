@@ -70,7 +70,7 @@ static void request_wait(struct bucket_wait *s, uint32_t flags)
     const struct msg_writeback_wait m = {
         {.uid = geteuid(), .gid = getegid()}, s->inode, flags | WRITEBACK_PATIENT, s->hurried_ns, s->handle};
     s->requesting = true;
-    s->call = (struct client_master_call){0};
+    s->call = (struct client_master_call){};
     client_master_call(s->cv, &s->call, MSG_writeback_wait, false, true, msg_writeback_wait_desc(), &m, s->deadline_ns,
                        on_response);
 }
@@ -78,7 +78,7 @@ static void request_wait(struct bucket_wait *s, uint32_t flags)
 static void on_response(struct client_master_call *call, int result)
 {
     struct bucket_wait *s = container_of(call, struct bucket_wait, call);
-    struct msg_writeback_wait_response a = {0};
+    struct msg_writeback_wait_response a = {};
     if (result == 0)
         result = msg_writeback_wait_response_decode(call->response.p, call->response.n, &a);
     client_master_call_fini(call);

@@ -43,7 +43,7 @@ void delegation_budgets_take(struct delegations *o, struct text headrooms)
             b->headroom = (struct quota_headroom){get_le64(headrooms.p + at + 8), get_le64(headrooms.p + at + 16)};
     }
     if (o->committed == o->logged)
-        o->unreported = (struct quota_headroom){0};
+        o->unreported = (struct quota_headroom){};
 }
 
 int delegation_budget_check(const struct delegation_run *u, struct quota_headroom wanted)

@@ -54,8 +54,8 @@ uint64_t delegation_reset(struct delegations *o, uint64_t session)
     free_trees(o);
     memset(o->candidates, 0, sizeof(o->candidates));
     o->logged = o->committed = o->last_give_back = o->claim = o->next_id = 0;
-    o->terms = (struct rec_delegation_terms){0};
-    o->unreported = (struct quota_headroom){0};
+    o->terms = (struct rec_delegation_terms){};
+    o->unreported = (struct quota_headroom){};
     return lost;
 }
 

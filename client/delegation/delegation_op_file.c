@@ -45,7 +45,7 @@ static struct rec_layout layout_of(const struct delegation_run *u)
 {
     struct rec_layout l = layout_from(u, 0);
     if (l.inline_data.n)
-        l.extents = (struct wire_list){0};
+        l.extents = (struct wire_list){};
     return l;
 }
 
@@ -128,7 +128,7 @@ int delegation_op_setattr(struct delegation_run *u, const struct msg_setattr *m)
     int r = set_attributes(u, m);
     return r ? r
              : DELEGATION_RESPOND(u, setattr, u->node->attr, u->lease_ms,
-                                  m->valid & SETATTR_SIZE ? layout_of(u) : (struct rec_layout){0});
+                                  m->valid & SETATTR_SIZE ? layout_of(u) : (struct rec_layout){});
 }
 
 /* ---- extended attributes: delegated inodes have none, but ls queries them, and cp -a sets modes as ACLs ---- */
@@ -230,7 +230,7 @@ static void close_handle(struct delegation_run *u, uint64_t bit)
 int delegation_op_close(struct delegation_run *u, const struct msg_close *m)
 {
     if (u->node->reported & bit_of(u->node, m->handle))
-        delegation_log_request(u, (struct rec_change){0});
+        delegation_log_request(u, (struct rec_change){});
     close_handle(u, bit_of(u->node, m->handle));
     return 0;
 }
@@ -310,7 +310,7 @@ int delegation_op_write_commit(struct delegation_run *u, const struct msg_write_
 {
     struct delegation_node *n = u->node;
     if (m->finalize && !(m->valid & ~(uint32_t)COMMIT_CLOSE) && n->writing & bit_of(n, m->handle)) {
-        delegation_log_request(u, (struct rec_change){0});
+        delegation_log_request(u, (struct rec_change){});
         return respond_to_commit(u, m);
     }
     if (!may_commit(u, m))
@@ -318,7 +318,7 @@ int delegation_op_write_commit(struct delegation_run *u, const struct msg_write_
     if (m->valid & (COMMIT_INLINE | COMMIT_LENGTHS) &&
         !delegation_node_set_data(u->o, n, m->valid & COMMIT_INLINE ? m->inline_data : TEXT("")))
         return DELEGATION_CANNOT;
-    delegation_log_request(u, (struct rec_change){0});
+    delegation_log_request(u, (struct rec_change){});
     rec_for_each (written_length, w, &m->lengths) {
         struct delegation_block *b = &n->blocks[w.block];
         b->valid_length = max(b->valid_length, w.valid_length);

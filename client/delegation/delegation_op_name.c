@@ -228,7 +228,7 @@ int delegation_op_link(struct delegation_run *u, const struct msg_link *m)
     struct delegation_name *e = delegation_name_new(u->o, m->name);
     if (!e)
         return -ENOMEM;
-    delegation_log_request(u, (struct rec_change){0});
+    delegation_log_request(u, (struct rec_change){});
     n->attr.nlink++;
     attach(u, dir, e, n);
     return DELEGATION_RESPOND(u, link, n->attr, dir->attr, u->lease_ms);
@@ -273,7 +273,7 @@ static int remove_name(struct delegation_run *u, struct text name, bool director
         r = prepare_removal(u, e->node, directory);
     if (r)
         return r;
-    delegation_log_request(u, (struct rec_change){0});
+    delegation_log_request(u, (struct rec_change){});
     const struct rec_attr removed = drop_link(u, u->node, e);
     directory_changed(u, u->node);
     return DELEGATION_RESPOND(u, unlink, removed, u->node->attr);
@@ -327,8 +327,8 @@ int delegation_op_rename(struct delegation_run *u, const struct msg_rename *m)
     struct delegation_name *e = delegation_name_new(u->o, m->new_name);
     if (!e)
         return -ENOMEM;
-    delegation_log_request(u, (struct rec_change){0});
-    const struct rec_attr replaced = other ? drop_link(u, to, other) : (struct rec_attr){0};
+    delegation_log_request(u, (struct rec_change){});
+    const struct rec_attr replaced = other ? drop_link(u, to, other) : (struct rec_attr){};
     detach(u->o, from, old);
     directory_changed(u, from);
     attach(u, to, e, moved);

@@ -21,7 +21,7 @@
 #define LAYOUT_TIME_MS 3000
 #define ALONE_MS       5000 /* a read-only file's layout stays valid for this long when no master responds */
 
-/* ---- layouts ------------------------------------------------------------------------------------------------------------- */
+/* ---- layouts ---------------------------------------------------------------------------------------------------- */
 
 static int set_inline(struct client_inode *in, struct text data)
 {

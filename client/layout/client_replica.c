@@ -26,7 +26,7 @@ static void on_marked(struct client_master_call *m, int result)
 {
     struct mark *k = container_of(m, struct mark, call);
     struct client_inode *in = k->in;
-    struct msg_replica_stale_response a = {0};
+    struct msg_replica_stale_response a = {};
     if (result == 0)
         result = msg_replica_stale_response_decode(m->response.p, m->response.n, &a);
     pthread_rwlock_wrlock(&in->lock);
@@ -54,7 +54,7 @@ static void on_marked(struct client_master_call *m, int result)
 
 int client_replicas_mark(struct client_inode *in, const struct client_stale *s)
 {
-    struct buf workers cleanup(buf_fini) = {0};
+    struct buf workers cleanup(buf_fini) = {};
     assert(s->worker_count);
     struct mark *k = buf_reserve(&workers, 8ul * s->worker_count) < 0 ? NULL : calloc(1, sizeof(*k));
     if (!k)
@@ -79,7 +79,7 @@ int client_replicas_mark(struct client_inode *in, const struct client_stale *s)
 
 int client_replicas_mark_block(struct client_inode *in, uint32_t block, struct client_stale s)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     int r = rec_stale_block_append(&list, &(struct rec_stale_block){.index = block});
     s.blocks = wire_list_of(&list, 1);
     return r < 0 ? r : client_replicas_mark(in, &s);

@@ -96,7 +96,7 @@ static void finish(struct request *r, int result)
     struct client_locks *k = r->locks;
     if (k->self->waiter_count) {
         r->message.action = LOCK_LEAVE;
-        (void)locks_request(&k->copy, k->self, &r->message, &(struct msg_lock_response){0});
+        (void)locks_request(&k->copy, k->self, &r->message, &(struct msg_lock_response){});
     }
     queue_leave(r);
     loop_timer_stop(k->cv->loop, &r->timer);
@@ -207,7 +207,7 @@ static void on_response(struct client_master_call *m, int result)
 {
     struct request *r = container_of(m, struct request, call);
     struct client_locks *k = r->locks;
-    struct msg_lock_response a = {0};
+    struct msg_lock_response a = {};
     if (result == 0)
         result = msg_lock_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
@@ -314,7 +314,7 @@ static void send_request(struct request *r)
     int result = forget_released(r);
     if (result < 0)
         return finish(r, result);
-    r->call = (struct client_master_call){0};
+    r->call = (struct client_master_call){};
     client_master_call(k->cv, &r->call, MSG_lock, false, false, msg_lock_desc(), &r->message, r->deadline_ns,
                        on_response);
 }

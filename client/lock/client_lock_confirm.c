@@ -42,7 +42,7 @@ static void poll_confirm(struct loop_timer *timer)
         k->confirm.checks += k->confirm.checks < PAUSE_STEPS;
         return loop_timer_start(k->cv->loop, timer, clock_ns() + k->confirm.checks * PAUSE_STEP_NS);
     }
-    k->confirm.call = (struct client_master_call){0};
+    k->confirm.call = (struct client_master_call){};
     client_master_call(k->cv, &k->confirm.call, MSG_locks_confirm, false, false, msg_locks_confirm_desc(),
                        &k->confirm.begun, UINT64_MAX, on_confirmed);
 }

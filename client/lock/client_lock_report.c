@@ -79,7 +79,7 @@ static bool is_idle(const struct client_locks *k)
 
 void client_locks_report(struct client_locks *k)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     if (k->reported || k->report.busy || k->cv->state == CLIENT_CLOSING)
         return;
     k->listed = true;

@@ -84,7 +84,7 @@
  * of the share are free, or a quarter of it if that is less. */
 #define REFILL_BYTES (4u << 20)
 
-/* ---- the pattern: any thread --------------------------------------------------------------------------------------------- */
+/* ---- the pattern: any thread ------------------------------------------------------------------------------------ */
 
 static uint64_t get(const _Atomic uint64_t *p)
 {
@@ -189,7 +189,7 @@ void client_ahead_post(struct curvine_file *f)
         loop_post(f->cv->loop, &f->ahead_job);
 }
 
-/* ---- blocks of this host --------------------------------------------------------------------------------------------------- */
+/* ---- blocks of this host ---------------------------------------------------------------------------------------- */
 
 struct ahead_call {
     struct client_local_call call;
@@ -332,7 +332,7 @@ uint64_t client_ahead_share(struct curvine_file *f)
     return min(bytes / CLIENT_CHUNK_BYTES * CLIENT_CHUNK_BYTES, remote_window(f->cv));
 }
 
-/* ---- the window, on the loop ----------------------------------------------------------------------------------------------- */
+/* ---- the window, on the loop ------------------------------------------------------------------------------------ */
 
 /* Returns the size of the next range to prefetch. Small ranges only serve to keep many connections busy, and the store
  * bills each as a request. */
@@ -543,7 +543,7 @@ void client_ahead_job(struct loop_job *job)
     earn_rest(f);
 }
 
-/* ---- advice ---------------------------------------------------------------------------------------------------------------- */
+/* ---- advice ----------------------------------------------------------------------------------------------------- */
 
 /* Prefetches the range of a CURVINE_ADVISE_WILLNEED. Parts that exceed the limits of read-ahead are not prefetched.
  * Returns a block whose block_keep the caller must wait for, or NULL. */

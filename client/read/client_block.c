@@ -38,7 +38,7 @@
 
 static void open_block(struct client_block *b);
 
-/* ---- descriptors and mappings -------------------------------------------------------------------------------------- */
+/* ---- descriptors and mappings ----------------------------------------------------------------------------------- */
 
 static void notify_worker(struct client_worker *w);
 
@@ -127,7 +127,7 @@ bool client_backings_make_space(struct curvine *cv)
     return descriptors_left(DESCRIPTORS_PASSED_FILES) > 0;
 }
 
-/* ---- the table of an inode ------------------------------------------------------------------------------------------------- */
+/* ---- the table of an inode -------------------------------------------------------------------------------------- */
 
 static uint32_t block_place(const struct client_inode *in, uint32_t index)
 {
@@ -258,7 +258,7 @@ static bool may_serve(const struct client_block *b, const struct client_worker *
     return !e || e->copy_version || client_extent_has(e, w->id);
 }
 
-/* ---- opening and filling ---------------------------------------------------------------------------------------------------- */
+/* ---- opening and filling ---------------------------------------------------------------------------------------- */
 
 static void call_ended(struct client_block *b, int error)
 {
@@ -330,7 +330,7 @@ static int take_response(struct client_block *b, const struct client_local_call 
     struct client_map *map = same ? b->map : map_new(backing, a->fd_offset, max(n, 1u));
     if (!map)
         return -ENOMEM;
-    struct stat st = {0};
+    struct stat st = {};
     uint64_t end = fstat(backing->fd, &st) == 0 ? (uint64_t)st.st_size : 0;
     int r = client_trust_meet(c->worker, generations_fd, map, &st);
     if (r < 0) {

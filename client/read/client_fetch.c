@@ -349,7 +349,7 @@ void client_fetch_cancel(struct client_fetch *f)
         loop_timer_start(f->cv->loop, &f->timer, clock_ns());
 }
 
-/* ---- the cache ------------------------------------------------------------------------------------------------------- */
+/* ---- the cache -------------------------------------------------------------------------------------------------- */
 
 static uint64_t on_advanced(struct client_fetch *f)
 {

@@ -107,7 +107,7 @@ static void leave_home(struct client_light_fetch *f)
 static void on_read(struct rpc_call *rpc, int result, const struct rpc_frame *frame)
 {
     struct client_light_fetch *f = container_of(rpc, struct client_light_fetch, rpc);
-    struct msg_block_read_response a = {0};
+    struct msg_block_read_response a = {};
     call_ended(f, frame);
     if (result == 0)
         result = client_read_check_response(frame, f->read.offset, f->read.length, &a);

@@ -169,7 +169,7 @@ static void open_block(struct whole_call *x)
 
 static void begin(struct client_io *io, struct client_worker *w, uint32_t index)
 {
-    uint64_t owners[CLIENT_OWNERS_MAX] = {0};
+    uint64_t owners[CLIENT_OWNERS_MAX] = {};
     struct whole_call *x = malloc(sizeof(*x));
     if (!x)
         return client_io_finish(io, -ENOMEM);

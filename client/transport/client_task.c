@@ -119,7 +119,7 @@ void client_task_leave(struct curvine *cv, struct client_task *t)
 {
     assert_on_loop(cv->loop);
     t->cv = cv;
-    t->at = (struct loop_choice){0};
+    t->at = (struct loop_choice){};
     t->job.run = on_started;
     cv->content->tasks.count += t->done != NULL;
 }

@@ -26,7 +26,7 @@
 #define PROBE_MS          2000 /* a ping follows this much silence */
 #define SUSPECT_SILENT_MS 200
 
-/* ---- the map ------------------------------------------------------------------------------------------------------- */
+/* ---- the map ---------------------------------------------------------------------------------------------------- */
 
 struct client_worker *client_worker_find(struct curvine *cv, uint64_t id)
 {
@@ -219,7 +219,7 @@ void client_map_refresh(struct curvine *cv)
         request_map(cv);
 }
 
-/* ---- connections ------------------------------------------------------------------------------------------------------- */
+/* ---- connections ------------------------------------------------------------------------------------------------ */
 
 /* Returns whether to use the worker's unix socket. Without a session we do not, since passed descriptors are valid
  * only as long as the session that got them. Nor do we for a worker that is down and unreachable: trying TCP is
@@ -303,7 +303,7 @@ void client_workers_probe(struct curvine *cv)
     }
 }
 
-/* ---- beginning and end ------------------------------------------------------------------------------------------------------ */
+/* ---- beginning and end ------------------------------------------------------------------------------------------ */
 
 int client_workers_init(struct curvine *cv)
 {

@@ -66,7 +66,7 @@ static int request_list(struct curvine *cv, uint32_t flags, struct buf *body, st
 
 int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const char *url, void *arg), void *arg)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     int r = request_list(cv, OP_KNOWS_FROZEN, &body, &list);
     if (r < 0)
@@ -83,7 +83,7 @@ int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const 
 
 static int fetch_list(struct curvine_urls *u)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_attachment_list_response list;
     const uint64_t notices = u->notices;
     /* Do not set OP_KNOWS_FROZEN, so that no URL matches a frozen attachment. Programs of release 0.4 read the saved
@@ -306,7 +306,7 @@ int curvine_urls_below(struct curvine_urls *u, const char *url, char **ret)
 
 int curvine_urls_below_at(struct curvine_urls *u, const char *endpoint, const char *url, char **ret)
 {
-    struct buf names cleanup(buf_fini) = {0};
+    struct buf names cleanup(buf_fini) = {};
     if (u->pid != getpid())
         return -CV_FORKED;
     pthread_mutex_lock(&u->lock);
@@ -320,7 +320,7 @@ int curvine_urls_below_at(struct curvine_urls *u, const char *endpoint, const ch
 
 int curvine_urls_get_counters(struct curvine_urls *u, struct curvine_url_counters *ret, size_t size)
 {
-    struct curvine_counters c = {0};
+    struct curvine_counters c = {};
     int r = u->cv ? curvine_get_counters(u->cv, &c, sizeof(c)) : 0;
     if (r < 0)
         return r;

@@ -102,7 +102,7 @@ static int compare_identity(struct curvine_object *o, const struct curvine_attr 
         return -CV_STALE_IDENTITY;
     const struct msg_object m = {client_thread_head(), attr->inode};
     struct msg_object_response response;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     int r = client_query(o->urls->cv, MSG_object, msg_object_desc(), &m, 0, &body);
     if (r < 0 || (r = msg_object_response_decode(body.p, body.n, &response)) < 0)
         return r;
@@ -265,7 +265,7 @@ static int handle_read_error(struct curvine_object *o, int error, uint64_t offse
     }
     o->given_up = true;
     if (o->identity.ticket)
-        *o->identity.ticket = (struct curvine_ticket){0};
+        *o->identity.ticket = (struct curvine_ticket){};
     if (!is_mismatch(error) || !(earlier & (earlier - 1))) /* mismatches are logged ever more rarely */
         log_warn(error, "read ':%s' from the cache, reading it from the store", o->path);
     return -EREMOTE;

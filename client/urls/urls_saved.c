@@ -58,7 +58,7 @@ enum urls_knowledge urls_saved_init(struct urls_saved *s, const struct curvine_o
 /* Takes the shared lock that marks the saved list as current. Returns false if the file has other content. */
 static bool lock_if_current(struct urls_saved *s, const struct buf *body)
 {
-    struct buf found cleanup(buf_fini) = {0};
+    struct buf found cleanup(buf_fini) = {};
     const int old = s->fd;
     s->fd = read_file(s, &found);
     const bool same = s->fd >= 0 && found.n == body->n && (!body->n || memcmp(found.p, body->p, body->n) == 0);

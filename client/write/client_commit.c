@@ -298,7 +298,7 @@ void client_commit_start(struct client_inode *in, uint64_t closing)
     if (client_holes_count(in, closing, client_commit_start))
         return;
     struct commit *c = commit_new(in);
-    struct buf list = {0};
+    struct buf list = {};
     for (uint32_t i = 0; c && i < c->count; i++)
         if (rec_written_length_append(&list, &c->lengths[i]) < 0)
             c->all = false;

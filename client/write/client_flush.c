@@ -128,7 +128,7 @@ static void on_marked(struct client_inode *in, bool refused, void *user)
 static bool mark_failed(struct client_sync *y)
 {
     struct client_inode *in = y->in;
-    struct buf blocks cleanup(buf_fini) = {0}, workers cleanup(buf_fini) = {0};
+    struct buf blocks cleanup(buf_fini) = {}, workers cleanup(buf_fini) = {};
     struct client_stale stale = {.flags = STALE_UNSYNCED, .done = on_marked, .user = y};
     uint32_t count = 0;
     int r = 0;
@@ -259,7 +259,7 @@ static void sync_send(struct sync_call *s)
         client_layout_want(in, s->end - 1, s->sync->deadline_ns);
         return retry_sync(s, SYNC_AGAIN_MS);
     }
-    struct buf blocks cleanup(buf_fini) = {0};
+    struct buf blocks cleanup(buf_fini) = {};
     int count = list_blocks_to_sync(s, &blocks);
     if (count < 0)
         return on_sync(&s->rpc, count, NULL);

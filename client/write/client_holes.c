@@ -21,7 +21,7 @@
 
 #define SEEK_ATTEMPTS 8
 
-/* ---- ALLOCATE ------------------------------------------------------------------------------------------------------- */
+/* ---- ALLOCATE --------------------------------------------------------------------------------------------------- */
 
 static enum block_space space_of(const struct client_io *io)
 {
@@ -176,7 +176,7 @@ static void on_statfs(struct client_master_call *m, int result)
 {
     struct space_check *x = container_of(m, struct space_check, call);
     struct client_io *io = x->io;
-    struct msg_statfs_response a = {0};
+    struct msg_statfs_response a = {};
     if (result == 0)
         result = msg_statfs_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);
@@ -212,14 +212,14 @@ void client_allocate(struct client_io *io)
         client_write_begin(io, allocate_advance);
         return;
     }
-    struct msg_statfs m = {0}; /* without an inode, no quota applies */
+    struct msg_statfs m = {}; /* without an inode, no quota applies */
     client_head(io->inode, &m.head);
     x->io = io;
     io->outstanding++;
     client_master_call(io->cv, &x->call, MSG_statfs, false, false, msg_statfs_desc(), &m, io->deadline_ns, on_statfs);
 }
 
-/* ---- SEEK ----------------------------------------------------------------------------------------------------------- */
+/* ---- SEEK ------------------------------------------------------------------------------------------------------- */
 
 static void seek_end(struct client_io *io, int result, uint64_t offset)
 {

@@ -46,7 +46,7 @@
 #define PAUSE_MAX_MS 500
 #define SLOW_MS      2000 /* after a write has outlived its lease in flight, pieces go one at a time for this long */
 
-/* ---- grants ------------------------------------------------------------------------------------------------------------- */
+/* ---- grants ----------------------------------------------------------------------------------------------------- */
 
 static void piece_end(struct client_piece *p, int result);
 
@@ -163,7 +163,7 @@ static void on_grant(struct client_master_call *m, int result)
     client_inode_unref(in);
 }
 
-/* ---- pieces ---------------------------------------------------------------------------------------------------------------- */
+/* ---- pieces ----------------------------------------------------------------------------------------------------- */
 
 /* Drops our inline content. Another host has taken the file, so the master will never accept that content. */
 static void give_up_inline(struct client_inode *in)
@@ -571,7 +571,7 @@ static int send_to(struct client_piece *p, struct piece_send *s, struct client_w
     s->worker = w;
     s->transfer.done = p->syncing ? on_synced : on_sent;
     if (p->syncing) {
-        struct buf named cleanup(buf_fini) = {0};
+        struct buf named cleanup(buf_fini) = {};
         if (rec_synced_block_append(&named, &(struct rec_synced_block){.version = p->version, .length = p->n}) < 0)
             return -ENOMEM;
         const struct msg_block_sync sync = {.inode = p->in->inode, .boot = s->boot, .blocks = wire_list_of(&named, 1)};

@@ -122,7 +122,7 @@ static struct rec_write_base base_of(const struct client_inode *in)
 {
     const struct client_writer *w = in->writer;
     const bool in_blocks = (client_inode_dirty(in) && !in->pending.inline_dirty) || !list_empty(&w->pieces);
-    struct rec_write_base base = client_writer_has_base(in) ? w->base : (struct rec_write_base){0};
+    struct rec_write_base base = client_writer_has_base(in) ? w->base : (struct rec_write_base){};
     base.lost = in_blocks && w->base_session != in->cv->session;
     return base;
 }
@@ -171,7 +171,7 @@ static void on_reasserted(struct client_master_call *m, int result)
 {
     struct reassertion *t = container_of(m, struct reassertion, call);
     struct curvine *cv = t->cv;
-    struct msg_reassert_response a = {0};
+    struct msg_reassert_response a = {};
     if (result == -EPERM && !t->as_self)
         /* Retry as our own user. On a unix socket, the master does not let a process without privileges act for
          * other users. */
@@ -194,7 +194,7 @@ static void on_reasserted(struct client_master_call *m, int result)
 static void reassert(struct reassertion *t)
 {
     struct curvine *cv = t->cv;
-    struct buf list = {0};
+    struct buf list = {};
     for (uint32_t i = 0; i < t->count; i++) {
         struct curvine_file *f = t->files[i];
         const int once = O_CREAT | O_EXCL | O_TRUNC | CURVINE_ONE_STATE;

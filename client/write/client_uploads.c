@@ -99,7 +99,7 @@ static void on_response(struct client_master_call *m, int result)
     struct space_query *x = m->user;
     struct client_inode *in = x->in;
     struct client_full *f = &in->writer->full;
-    struct msg_writeback_room_response a = {0};
+    struct msg_writeback_room_response a = {};
     uint64_t now = clock_ns();
     if (result == 0)
         result = msg_writeback_room_response_decode(m->response.p, m->response.n, &a);

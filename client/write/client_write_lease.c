@@ -48,7 +48,7 @@ static void take_write_lease(struct client_inode *in, bool wanted)
 static void on_lease_response(struct client_master_call *m, int result)
 {
     struct client_inode *in = m->user;
-    struct msg_write_turn_response a = {0};
+    struct msg_write_turn_response a = {};
     if (result == 0)
         result = msg_write_turn_response_decode(m->response.p, m->response.n, &a);
     client_master_call_fini(m);

@@ -57,7 +57,7 @@ static uint32_t id_for_files(const char *status, const char *name)
 static uint32_t read_status(uint32_t pid, uint32_t *uid, uint32_t *gid, uint32_t *out)
 {
     char path[32];
-    struct buf status cleanup(buf_fini) = {0};
+    struct buf status cleanup(buf_fini) = {};
     snprintf(path, sizeof(path), "/proc/%u/status", pid);
     const char *text = pid && file_read_whole(path, 1 << 20, &status) == 0 ? (const char *)status.p : "";
     if (*uid == CVFS_NO_ID) {

@@ -180,7 +180,7 @@ static void do_work(struct cvfs_forget_thread *t, struct work *w)
     if (w->only_waits) {
         struct cvfs_eof *e = lock_node_when_not(t, w->inode, cvfs_eof_is_paused);
         if (e)
-            cvfs_eof_updated(e, (struct cvfs_call){0}, clock_ns());
+            cvfs_eof_updated(e, (struct cvfs_call){}, clock_ns());
         cvfs_node_unlock(&fs->nodes, w->inode);
         return w->request->then(w->request);
     }
@@ -284,7 +284,7 @@ static void *run(void *arg)
 static bool drop_partially(struct cvfs_forget_thread *t, uint64_t inode, bool is_urgent)
 {
     struct cvfs *fs = t->fs;
-    struct buf locked cleanup(buf_fini) = {0};
+    struct buf locked cleanup(buf_fini) = {};
     if (cvfs_locked_skip(fs, inode, is_urgent, &locked) < 0 || (!locked.n && !is_urgent))
         return false;
     struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, inode);

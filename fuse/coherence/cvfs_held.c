@@ -22,9 +22,9 @@ static int query_leader(struct cvfs *fs, struct msg_held_directories m, struct b
 
 static int respond_to_queries(struct cvfs *fs)
 {
-    struct buf body cleanup(buf_fini) = {0}, held cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {}, held cleanup(buf_fini) = {};
     struct msg_held_directories_response a;
-    int r = query_leader(fs, (struct msg_held_directories){0}, &body, &a);
+    int r = query_leader(fs, (struct msg_held_directories){}, &body, &a);
     if (r < 0)
         return r;
     for (uint32_t at = 0; at + sizeof(uint64_t) <= a.directories.n; at += sizeof(uint64_t))

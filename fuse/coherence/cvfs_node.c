@@ -368,7 +368,7 @@ static void note_updated(struct cvfs_node_shard *s, struct cvfs_eof *e, struct c
 
 void cvfs_node_updated(struct cvfs_nodes *n, uint64_t inode)
 {
-    note_updated(shard_of(n, inode), cvfs_node_lock(n, inode), (struct cvfs_call){0});
+    note_updated(shard_of(n, inode), cvfs_node_lock(n, inode), (struct cvfs_call){});
     cvfs_node_unlock(n, inode);
 }
 
@@ -546,7 +546,7 @@ void cvfs_node_truncated(struct cvfs_nodes *n, uint64_t inode, uint32_t caller, 
     }
     if (e)
         e->truncating = node->truncations;
-    note_updated(shard_of(n, inode), e, (struct cvfs_call){0});
+    note_updated(shard_of(n, inode), e, (struct cvfs_call){});
     if (e && attr)
         cvfs_eof_truncated(e, attr->size, now);
     if (attr) /* of overlapping truncations, the kernel keeps the size of the caller that wakes up last */

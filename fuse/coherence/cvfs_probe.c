@@ -118,7 +118,7 @@ static int order_from_supervisor(int relay_fd, char *point, const int fds[CVFS_P
     union {
         char bytes[CMSG_SPACE(FD_BYTES)];
         struct cmsghdr head;
-    } control = {0};
+    } control = {};
     struct iovec iov[] = {{word, strlen(word)}, {point, strlen(point) + 1}};
     const struct msghdr message = {
         .msg_iov = iov, .msg_iovlen = array_size(iov), .msg_control = &control, .msg_controllen = sizeof(control)};

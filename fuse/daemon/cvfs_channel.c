@@ -25,7 +25,7 @@
 #define BULK_BYTES 65536u
 #define KICK       SIGURG /* the signal that gets a thread out of read(2); nothing else of ours uses it */
 
-/* ---- threads ----------------------------------------------------------------------------------------------------------- */
+/* ---- threads ---------------------------------------------------------------------------------------------------- */
 
 /* Notes that the kernel will send nothing more. */
 static void connection_ended(struct cvfs *fs, int error)
@@ -202,7 +202,7 @@ void cvfs_channel_stop(struct cvfs *fs)
     pthread_mutex_unlock(&c->lock);
 }
 
-/* ---- memory ---------------------------------------------------------------------------------------------------------------- */
+/* ---- memory ----------------------------------------------------------------------------------------------------- */
 
 int cvfs_channel_init(struct cvfs *fs)
 {

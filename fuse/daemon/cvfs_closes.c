@@ -118,5 +118,5 @@ void cvfs_closes_stop(struct cvfs *fs)
 {
     if (fs->closes.requested.begin)
         client_closes_set(fs->client, NULL);
-    fs->closes.requested = (struct client_closes){0};
+    fs->closes.requested = (struct client_closes){};
 }

@@ -14,7 +14,7 @@
 
 #include "fuse/ops/cvfs_ops.h"
 
-/* ---- cvfs_channel.c ------------------------------------------------------------------------------------------------ */
+/* ---- cvfs_channel.c --------------------------------------------------------------------------------------------- */
 
 int cvfs_channel_init(struct cvfs *fs);
 int cvfs_channel_start(struct cvfs *fs);
@@ -26,7 +26,7 @@ void cvfs_channel_kick(const struct cvfs_thread *t);
 /* Dispatches the request of n bytes in r's slot, and drops the caller's reference. */
 void cvfs_channel_serve(struct cvfs_request *r, size_t n);
 
-/* ---- cvfs_resume.c ------------------------------------------------------------------------------------------------- */
+/* ---- cvfs_resume.c ---------------------------------------------------------------------------------------------- */
 
 /* Rebuilds the predecessor's state. Its requests without a response go to *pending. Errors: -ENOMEM. */
 int cvfs_restore(struct cvfs *fs, bool fault, struct list *pending);
@@ -38,7 +38,7 @@ void cvfs_repeat(struct cvfs *fs, struct list *pending);
 void cvfs_closes_start(struct cvfs *fs);
 void cvfs_closes_stop(struct cvfs *fs);
 
-/* ---- cvfs_init.c --------------------------------------------------------------------------------------------------- */
+/* ---- cvfs_init.c ------------------------------------------------------------------------------------------------ */
 
 /* How many background requests, for which no program waits, the kernel may send at once. */
 uint32_t cvfs_background_max(const struct cvfs_options *options, uint32_t write_max);

@@ -17,7 +17,7 @@
 /* Sends the oldest changes of the log in one message. Returns 1 when the session has ended. */
 static int send_some(struct curvine *cv, struct change_log *log, uint64_t *sent)
 {
-    struct buf list cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {}, body cleanup(buf_fini) = {};
     struct msg_changes m = {
         .head = {.uid = geteuid(), .gid = getegid()}, .session = log->session, .last = !change_log_used(log)};
     struct msg_changes_response a;

@@ -42,7 +42,7 @@ struct cvfs_dir *cvfs_dir_free(struct cvfs_dir *d)
     return NULL;
 }
 
-/* ---- the log ----------------------------------------------------------------------------------------------------------- */
+/* ---- the log ---------------------------------------------------------------------------------------------------- */
 
 static void log_clear(struct cvfs_dir *d)
 {
@@ -100,7 +100,7 @@ static bool log_find(const struct cvfs_dir *d, uint64_t cookie, uint64_t *ret_co
     return true;
 }
 
-/* ---- the page -------------------------------------------------------------------------------------------------------------- */
+/* ---- the page --------------------------------------------------------------------------------------------------- */
 
 int64_t cvfs_dir_find(const struct cvfs_dir *d, uint64_t cookie)
 {
@@ -231,7 +231,7 @@ bool cvfs_dir_take_next(struct cvfs_dir *d, uint32_t flags)
     return cvfs_lister_take(d->lister, flags, &d->page, &d->end) && number_page(d, cookie) == 0;
 }
 
-/* ---- for a successor ------------------------------------------------------------------------------------------------------- */
+/* ---- for a successor -------------------------------------------------------------------------------------------- */
 
 static bool place_name(struct cvfs_place *p, const char *name, uint32_t n)
 {
@@ -277,7 +277,7 @@ int cvfs_dir_restore(struct cvfs_dir *d, const struct cvfs_place *p)
     return r;
 }
 
-/* ---- listings that were closed --------------------------------------------------------------------------------------------- */
+/* ---- listings that were closed ---------------------------------------------------------------------------------- */
 
 void cvfs_dirs_park(struct cvfs_dirs *s, uint64_t inode, struct cvfs_dir *d)
 {

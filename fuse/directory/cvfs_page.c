@@ -65,7 +65,7 @@ void cvfs_page_fini(struct cvfs_page *p)
 {
     free(p->entries);
     buf_fini(&p->names);
-    *p = (struct cvfs_page){0};
+    *p = (struct cvfs_page){};
 }
 
 struct text cvfs_page_name(const struct cvfs_page *p, uint32_t i)

@@ -22,7 +22,7 @@
 #define REPORT_LAST_MS  1000 /* the timeout of the last report, which must not delay an unmount much */
 #define DAY_NS          (24 * 3600 * (int64_t)NS_PER_S)
 
-/* ---- which reads count --------------------------------------------------------------------------------------------- */
+/* ---- which reads count ------------------------------------------------------------------------------------------ */
 
 /* Applies the mount options about access times. The last option counts, as in mount(8). */
 static void apply_mount_options(struct cvfs_atimes *a, const struct option_list *options, bool read_only)
@@ -54,7 +54,7 @@ bool cvfs_atime_moves(const struct cvfs_atimes *a, const struct curvine_attr *at
            (a->strict || atime <= (int64_t)attr->mtime_ns || atime <= (int64_t)attr->ctime_ns || now - atime >= DAY_NS);
 }
 
-/* ---- the table ------------------------------------------------------------------------------------------------------- */
+/* ---- the table -------------------------------------------------------------------------------------------------- */
 
 /* Under the lock. Returns the slot where the inode is, or would be. There is always a free slot. */
 static struct cvfs_atime *place(const struct cvfs_atimes *a, uint64_t inode)
@@ -130,7 +130,7 @@ static int send_some(struct cvfs_atimes *a, uint32_t *position)
 {
     struct cvfs_atime batch[ACCESSED_MAX];
     uint32_t n = 0;
-    struct buf list cleanup(buf_fini) = {0}, response cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {}, response cleanup(buf_fini) = {};
     int r = 0;
     for (; *position < CVFS_ATIMES && n < ACCESSED_MAX; ++*position)
         if (a->table[*position].inode)

@@ -49,7 +49,7 @@ static uint64_t meminfo_bytes(const struct buf *meminfo, const char *name)
 
 static bool has_memory(const struct cvfs_mlock_order *o)
 {
-    struct buf meminfo cleanup(buf_fini) = {0};
+    struct buf meminfo cleanup(buf_fini) = {};
     if (file_read_whole("/proc/meminfo", 1u << 16, &meminfo) < 0)
         return false;
     const uint64_t locked = meminfo_bytes(&meminfo, "\nMlocked:");

@@ -36,7 +36,7 @@ void cvfs_op_opendir(struct cvfs_request *r)
     /* ESTALE makes the kernel resolve the path again, which may lead to a new directory. */
     if (is_known_removed(r) && !cvfs_retry_is_active(r))
         return cvfs_reply_error(r, -ESTALE);
-    struct fuse_open_out out = {0};
+    struct fuse_open_out out = {};
     struct cvfs_handle *h;
     struct cvfs_dir *d;
     int error = cvfs_dir_new(&d);
@@ -84,7 +84,7 @@ void cvfs_op_fsyncdir(struct cvfs_request *r)
     cvfs_submit(r, synced);
 }
 
-/* ---- filling a response ----------------------------------------------------------------------------------------------------- */
+/* ---- filling a response ----------------------------------------------------------------------------------------- */
 
 struct listing {
     struct cvfs_request *r;

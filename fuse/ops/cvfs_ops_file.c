@@ -33,7 +33,7 @@ static void respond_with_error(struct cvfs_request *r)
     cvfs_reply_error(r, r->q.result);
 }
 
-/* ---- opening --------------------------------------------------------------------------------------------------------------- */
+/* ---- opening ---------------------------------------------------------------------------------------------------- */
 
 static bool writes(uint32_t flags)
 {
@@ -221,7 +221,7 @@ static bool kernel_size_may_be_too_large(struct cvfs_request *r)
  * sends a RELEASE by itself. */
 static void reply_opened(struct cvfs_request *r)
 {
-    struct fuse_open_out out = {0};
+    struct fuse_open_out out = {};
     bool has_changed = false;
     int whole_fd = r->q.op == CURVINE_ADVISE && clock_ns() < r->mlock.until_ns ? r->mlock.fd : -1;
     int error = handle_for(r, (uint32_t)r->scratch, whole_fd, &out);
@@ -417,7 +417,7 @@ static void created(struct cvfs_request *r)
     struct {
         struct fuse_entry_out entry;
         struct fuse_open_out open;
-    } out = {0};
+    } out = {};
     int error = r->q.result;
     if (error < 0) {
         cvfs_reply_error(r, error == -ELOOP ? -ESTALE : error);
@@ -456,7 +456,7 @@ void cvfs_op_tmpfile(struct cvfs_request *r)
     cvfs_submit(r, created);
 }
 
-/* ---- closing ----------------------------------------------------------------------------------------------------------------- */
+/* ---- closing ---------------------------------------------------------------------------------------------------- */
 
 struct cvfs_handle *cvfs_file_handle(struct cvfs_request *r, uint64_t number)
 {
@@ -528,7 +528,7 @@ void cvfs_op_fsync(struct cvfs_request *r)
     cvfs_submit(r, respond_with_error);
 }
 
-/* ---- writing --------------------------------------------------------------------------------------------------------------------- */
+/* ---- writing ---------------------------------------------------------------------------------------------------- */
 
 /* Fails a WRITE. The kernel splits a long write into several requests, and turns the error of a later one into a
  * short count (fuse_direct_io). The program then appends the rest again. If those bytes may be in the file already,

@@ -31,7 +31,7 @@ static struct curvine_file *file_of(struct cvfs_request *r, uint64_t number)
     return h ? h->file : NULL;
 }
 
-/* ---- attributes ------------------------------------------------------------------------------------------------------------ */
+/* ---- attributes ------------------------------------------------------------------------------------------------- */
 
 static void got_attr(struct cvfs_request *r)
 {
@@ -175,7 +175,7 @@ void cvfs_op_readlink(struct cvfs_request *r)
     cvfs_submit(r, got_target);
 }
 
-/* ---- extended attributes ------------------------------------------------------------------------------------------------------ */
+/* ---- extended attributes ---------------------------------------------------------------------------------------- */
 
 static bool begins_with(const struct cvfs_request *r, const char *prefix)
 {
@@ -283,7 +283,7 @@ void cvfs_op_removexattr(struct cvfs_request *r)
     cvfs_submit(r, respond_with_error);
 }
 
-/* ---- the file system ------------------------------------------------------------------------------------------------------------- */
+/* ---- the file system -------------------------------------------------------------------------------------------- */
 
 static void got_statfs(struct cvfs_request *r)
 {

@@ -24,7 +24,7 @@ static void respond(struct cvfs_request *r)
     struct {
         struct fuse_ioctl_out head;
         struct fsxattr value;
-    } out = {0};
+    } out = {};
     if (r->q.result < 0)
         return cvfs_reply_error(r, r->q.result);
     if (in->cmd == d->set)
@@ -36,7 +36,7 @@ static void respond(struct cvfs_request *r)
 
 static void set_flags(struct cvfs_request *r, const struct dialect *d)
 {
-    struct fsxattr value = {0};
+    struct fsxattr value = {};
     size_t bytes = d->set == FS_IOC_FSSETXATTR ? sizeof(value) : sizeof(value.fsx_xflags);
     if (r->b.n < bytes)
         return cvfs_reply_error(r, -EINVAL);

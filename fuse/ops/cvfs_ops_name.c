@@ -27,7 +27,7 @@ static struct text name_of(const struct cvfs_request *r)
     return (struct text){r->a.p, r->a.n};
 }
 
-/* ---- look-up ------------------------------------------------------------------------------------------------------------ */
+/* ---- look-up ---------------------------------------------------------------------------------------------------- */
 
 static void looked_up(struct cvfs_request *r)
 {
@@ -155,7 +155,7 @@ static void found_by_handle(struct cvfs_request *r)
         return cvfs_reply_error(r, r->q.result);
     if (!attr->nlink || (attr->inode == CURVINE_ROOT && r->fs->root != CURVINE_ROOT)) /* the inode has left the mount */
         return cvfs_reply_error(r, -ESTALE);
-    cvfs_fill_entry(r, (struct curvine_text){0}, attr, r->start_ns, r->q.lease_ms, &out);
+    cvfs_fill_entry(r, (struct curvine_text){}, attr, r->start_ns, r->q.lease_ms, &out);
     if (r->a.n == 1)
         out.nodeid = r->in->nodeid;
     cvfs_reply_data(r, &out, sizeof(out));
@@ -179,7 +179,7 @@ static void found_for_probe(struct cvfs_request *r)
     struct fuse_entry_out out;
     if (r->q.result < 0)
         return cvfs_reply_error(r, r->q.result);
-    cvfs_fill_entry(r, (struct curvine_text){0}, &r->q.attr, r->start_ns, r->q.lease_ms, &out);
+    cvfs_fill_entry(r, (struct curvine_text){}, &r->q.attr, r->start_ns, r->q.lease_ms, &out);
     cvfs_reply_data(r, &out, sizeof(out));
 }
 
@@ -216,7 +216,7 @@ void cvfs_op_lookup(struct cvfs_request *r)
         look_up(r);
 }
 
-/* ---- making --------------------------------------------------------------------------------------------------------------- */
+/* ---- making ----------------------------------------------------------------------------------------------------- */
 
 static void on_made(struct cvfs_request *r)
 {
@@ -273,7 +273,7 @@ void cvfs_op_link(struct cvfs_request *r)
     cvfs_submit(r, on_linked);
 }
 
-/* ---- removing, renaming ------------------------------------------------------------------------------------------------------ */
+/* ---- removing, renaming ----------------------------------------------------------------------------------------- */
 
 static void on_removed(struct cvfs_request *r)
 {

@@ -25,7 +25,7 @@ struct cvfs_metrics *cvfs_count(struct cvfs *fs)
     return mine;
 }
 
-/* ---- what changed here ------------------------------------------------------------------------------------------------------- */
+/* ---- what changed here ------------------------------------------------------------------------------------------ */
 
 void cvfs_touch(struct cvfs *fs, uint64_t inode)
 {
@@ -39,7 +39,7 @@ uint64_t cvfs_touched_ns(struct cvfs *fs, uint64_t inode)
     return max(touched_ns, (uint64_t)fs->entries.missed_ns);
 }
 
-/* ---- how directories are used ------------------------------------------------------------------------------------------------ */
+/* ---- how directories are used ----------------------------------------------------------------------------------- */
 
 #define LISTED_NS  (600 * NS_PER_S)
 #define SCANNED_NS (10 * NS_PER_S)

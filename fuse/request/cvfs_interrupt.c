@@ -37,7 +37,7 @@ static uint64_t mask_of(const struct buf *status, const char *field)
 static uint64_t ending_signals(uint32_t tid)
 {
     char path[32];
-    struct buf status cleanup(buf_fini) = {0};
+    struct buf status cleanup(buf_fini) = {};
     snprintf(path, sizeof(path), "/proc/%u/status", tid);
     int r = file_read_whole(path, 1 << 20, &status);
     if (r < 0)

@@ -21,7 +21,7 @@
 #include "fuse/cvfs_internal.h"
 #include "wire/meta_flags.h"
 
-/* ---- counting -------------------------------------------------------------------------------------------------------- */
+/* ---- counting --------------------------------------------------------------------------------------------------- */
 
 static enum cvfs_op_number number_of(const struct cvfs_request *r)
 {
@@ -84,7 +84,7 @@ static void finish(struct cvfs_request *r, int error)
     cvfs_request_end(r);
 }
 
-/* ---- sending ----------------------------------------------------------------------------------------------------------- */
+/* ---- sending ---------------------------------------------------------------------------------------------------- */
 
 /* Writes a response to the kernel. An error says why the kernel did not take it. The kernel has ended the request
  * anyway, with EIO for the application, or the request was aborted before (ENOENT, ENODEV). So no other response may
@@ -208,7 +208,7 @@ void cvfs_reply_none(struct cvfs_request *r)
     finish(r, 0);
 }
 
-/* ---- attributes ------------------------------------------------------------------------------------------------------------ */
+/* ---- attributes ------------------------------------------------------------------------------------------------- */
 
 /* Returns the link count to show. Tree walkers take 2 for a directory without subdirectories, and 1 for "unknown". In a
  * read-only attachment the count must not depend on what has been listed. */
@@ -324,7 +324,7 @@ void cvfs_reply_entry(struct cvfs_request *r, const struct curvine_attr *attr)
 void cvfs_reply_attr(struct cvfs_request *r, const struct curvine_attr *attr)
 {
     cvfs_note_plain(r->fs, attr, r->start_ns, r->q.lease_ms);
-    struct fuse_attr_out out = {0};
+    struct fuse_attr_out out = {};
     set_valid(attr_timeout_ms(r->fs, attr, r->start_ns), r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
     cvfs_fill_attr(r->fs, attr, &out.attr);
     cvfs_last_attrs_put(&r->fs->last_attrs, attr);
@@ -334,7 +334,7 @@ void cvfs_reply_attr(struct cvfs_request *r, const struct curvine_attr *attr)
 void cvfs_reply_statx(struct cvfs_request *r, const struct curvine_attr *attr)
 {
     cvfs_note_plain(r->fs, attr, r->start_ns, r->q.lease_ms);
-    struct cvfs_statx_out out = {0};
+    struct cvfs_statx_out out = {};
     set_valid(attr_timeout_ms(r->fs, attr, r->start_ns), r->q.lease_ms, &out.attr_valid, &out.attr_valid_nsec);
     fill_statx(r->fs, attr, &out.stat);
     cvfs_last_attrs_put(&r->fs->last_attrs, attr);

@@ -387,7 +387,7 @@ static void receive_signal(struct supervisor *s)
  * (cvfs_probe.h) of each daemon. */
 static void reap_orphans(const struct supervisor *s)
 {
-    for (siginfo_t ended = {0}; waitid(P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT) == 0; ended.si_pid = 0) {
+    for (siginfo_t ended = {}; waitid(P_ALL, 0, &ended, WEXITED | WNOHANG | WNOWAIT) == 0; ended.si_pid = 0) {
         if (!ended.si_pid || ended.si_pid == s->daemon.pid || ended.si_pid == s->candidate.pid)
             return;
         (void)waitpid(ended.si_pid, NULL, WNOHANG);

@@ -104,7 +104,7 @@ static int find_revision(struct hub_call *c, const char *folder)
 
 int hub_find_repository(struct hub_call *c, const char **ret)
 {
-    struct buf folder cleanup(buf_fini) = {0};
+    struct buf folder cleanup(buf_fini) = {};
     struct curvine_attr attr;
     put(&folder, "%s/%s/", c->x->gateway->root, c->bucket);
     must(hub_repository_folder(&c->repository, &folder));

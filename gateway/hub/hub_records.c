@@ -28,7 +28,7 @@ static int read_place(struct hub_call *c, const char *place, struct text *ret)
  * bucket is no attachment of hf://. */
 static int read_record(struct hub_call *c, const char *what, struct text *ret)
 {
-    struct buf place cleanup(buf_fini) = {0};
+    struct buf place cleanup(buf_fini) = {};
     int r = -ESTALE;
     put(&place, "%s/%s/" HUB_RECORDS_FOLDER "/", c->x->gateway->root, c->bucket);
     must(hub_repository_folder(&c->repository, &place));
@@ -105,7 +105,7 @@ int hub_get_refs(struct hub_call *c)
 
 int hub_check_access(struct hub_call *c)
 {
-    struct text denial = {0};
+    struct text denial = {};
     const char *folder;
     const int r = hub_find_repository(c, &folder) ?: read_record(c, HUB_RECORD_DENIAL, &denial);
     if (r < 0 && r != -ENOENT)

@@ -103,7 +103,7 @@ int hub_get_tree(struct hub_call *c)
 int hub_get_paths(struct hub_call *c)
 {
     struct walk w = {c};
-    struct fields form = {0};
+    struct fields form = {};
     struct curvine_attr attr;
     int r = 0;
     if (*text_in(&c->form).p == '{' || !fields_parse_query(&form, &c->x->arena, text_in(&c->form).p))

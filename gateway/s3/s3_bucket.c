@@ -40,7 +40,7 @@ static bool put_subtree_bucket(struct call *c, const char *prefix, struct buf *o
 
 int s3_list_buckets(struct call *c)
 {
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     struct curvine_attr root;
     char last[FILES_NAME_MAX + 1] = "";
     const char *prefix = call_param(c, "prefix");
@@ -86,7 +86,7 @@ int s3_create_bucket(struct call *c)
     struct curvine_request q = {
         .op = CURVINE_MKDIR, .path = c->at.bucket_path, .mode = 0777, .umask = c->x->gateway->umask};
     const struct xml *configuration = NULL;
-    struct record record = {0};
+    struct record record = {};
     int r = c->payload.xml.n ? payload_xml(c, "CreateBucketConfiguration", &configuration) : 0;
     if (r < 0 || (r = s3_tags_of_xml(c, xml_child(configuration, "Tags"), &record)) < 0)
         return r;
@@ -177,18 +177,18 @@ int s3_delete_bucket(struct call *c)
 
 int s3_get_location(struct call *c)
 {
-    return call_respond_xml(c, "LocationConstraint", &(struct buf){0});
+    return call_respond_xml(c, "LocationConstraint", &(struct buf){});
 }
 
 int s3_get_versioning(struct call *c)
 {
-    return call_respond_xml(c, "VersioningConfiguration", &(struct buf){0});
+    return call_respond_xml(c, "VersioningConfiguration", &(struct buf){});
 }
 
 /* Responds with a private ACL: only keys and file permissions give rights. */
 int s3_get_acl(struct call *c)
 {
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     struct object o = {.attr = c->at.bucket_attr};
     int r = c->at.key ? s3_need_object(c, object_find(c, &c->at, &o)) : 0;
     if (r < 0)

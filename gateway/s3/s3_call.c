@@ -44,7 +44,7 @@ int call_check_encoding(struct call *c)
 
 void call_put_key(struct call *c, struct buf *out, const char *name, const char *key)
 {
-    struct buf encoded cleanup(buf_fini) = {0};
+    struct buf encoded cleanup(buf_fini) = {};
     if (key && param_of(c->x, "encoding-type")) {
         must(url_encode(text_of(key), true, &encoded));
         key = (const char *)encoded.p;

@@ -145,7 +145,7 @@ void checksum_fini(struct checksum *c)
         XXH64_freeState(c->state);
     else if (c->kind >= CHECKSUM_XXHASH3)
         XXH3_freeState(c->state);
-    *c = (struct checksum){0};
+    *c = (struct checksum){};
 }
 
 /* ---- joining. CRC(A B) = CRC(A) * x^(8 |B|) + CRC(B), modulo the polynomial. The highest bit stands for x^0. ---- */

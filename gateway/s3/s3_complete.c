@@ -124,12 +124,12 @@ static const char *checksum_of_parts(struct call *c, const struct completion *m)
 {
     const enum checksum_kind kind = m->upload.kind;
     const bool composite = equals(m->upload.type, "COMPOSITE") || !checksum_infos[kind].polynomial;
-    struct checksum_value whole = {0};
+    struct checksum_value whole = {};
     struct checksum of_checksums;
     char text[CHECKSUM_TEXT_SIZE];
     checksum_init(&of_checksums, kind);
     for (uint32_t i = 0; i < m->count; i++) {
-        struct checksum_value value = {0};
+        struct checksum_value value = {};
         (void)checksum_parse(kind, m->chosen[i]->checksum, &value);
         checksum_add(&of_checksums, value.bytes, value.n);
         if (!composite)
@@ -142,7 +142,7 @@ static const char *checksum_of_parts(struct call *c, const struct completion *m)
 
 static const char *sizes_of_parts(struct call *c, const struct completion *m)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     for (uint32_t i = 0, run = 1; i < m->count; i++, run++)
         if (i + 1 == m->count || m->chosen[i + 1]->size != m->chosen[i]->size) {
             put(&text, "%s%llu*%u", text.n ? "," : "", (unsigned long long)m->chosen[i]->size, run);
@@ -166,7 +166,7 @@ static bool has_parts_for_bucket(const struct completion *m)
  * sizes are equal, so that text is short. */
 static void record_parts(struct call *c, struct completion *m)
 {
-    struct buf sums cleanup(buf_fini) = {0};
+    struct buf sums cleanup(buf_fini) = {};
     const char *sizes = sizes_of_parts(c, m);
     const bool for_bucket = has_parts_for_bucket(m);
     fields_set(&m->record.fields, c->arena, FIELD_PARTS, sizes);
@@ -195,7 +195,7 @@ static int check_whole(struct call *c, const struct completion *m, const char *c
         return 0;
     char *count = arena_copy(c->arena, text_of(given));
     const char *bare = strsep(&count, "-");
-    if (!checksum_parse(kind, bare, &(struct checksum_value){0}) || (count && !parse_number(count, &number)))
+    if (!checksum_parse(kind, bare, &(struct checksum_value){}) || (count && !parse_number(count, &number)))
         return refuse(c, InvalidRequest, "%s is not such a checksum in Base64", checksum_infos[kind].header);
     if (m->upload.kind &&
         (kind != m->upload.kind || !(strchr(given, '-') ? equals(checksum, given) : begins(checksum, given))))
@@ -209,7 +209,7 @@ static int plan_object(struct call *c, struct completion *m)
     if (r < 0)
         return r;
     const char *checksum = m->upload.kind ? checksum_of_parts(c, m) : "";
-    m->record = (struct record){0};
+    m->record = (struct record){};
     fields_for_each (f, &m->upload.record.fields)
         if (f->name[0] != '.' || equals(f->name, FIELD_TAGS))
             fields_add(&m->record.fields, c->arena, f->name, f->value);
@@ -358,7 +358,7 @@ static bool rival_succeeds(struct call *c, const struct completion *m, int r, st
 
 static void put_result(struct call *c, const struct record *record, struct buf *out)
 {
-    const struct tag tag = tag_of(&(struct curvine_attr){0}, record->tag);
+    const struct tag tag = tag_of(&(struct curvine_attr){}, record->tag);
     const char *host = header_of(c->x, "host");
     xml_put(out, "Location",
             arena_printf(c->arena, "http%s://%s%s", c->x->secure ? "s" : "", host ? host : "", c->x->raw_path));
@@ -373,7 +373,7 @@ static void put_result(struct call *c, const struct record *record, struct buf *
 static int complete(struct call *c, struct buf *out)
 {
     struct completion *m = c->state;
-    struct object o = {0};
+    struct object o = {};
     int r = upload_find(c, &m->upload);
     const bool found = r == 0;
     bool done = is_result(c, c->at.path, &o);

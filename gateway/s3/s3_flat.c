@@ -55,5 +55,5 @@ int flat_seek(struct flat *f, const char *after)
 void flat_fini(struct flat *f)
 {
     buf_fini(&f->page);
-    *f = (struct flat){0};
+    *f = (struct flat){};
 }

@@ -89,7 +89,7 @@ static int list_page_v2(struct call *c, struct listing *l, struct buf *out)
 int s3_list_objects(struct call *c)
 {
     struct listing l cleanup(listing_fini) = {.owners = true};
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     const bool second = equals(param_of(c->x, "list-type"), "2");
     int r = second ? list_page_v2(c, &l, &out) : list_page(c, &l, call_param(c, "marker"), &out);
     if (r < 0)
@@ -104,7 +104,7 @@ int s3_list_objects(struct call *c)
 int s3_list_versions(struct call *c)
 {
     struct listing l cleanup(listing_fini) = {.owners = true, .versions = true};
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     int r = list_page(c, &l, call_param(c, "key-marker"), &out);
     if (r < 0)
         return r;

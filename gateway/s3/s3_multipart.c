@@ -33,15 +33,15 @@ static int choose_checksum(struct call *c, struct record *record)
 
 int s3_create_upload(struct call *c)
 {
-    struct buf out cleanup(buf_fini) = {0};
-    struct record record = {0};
+    struct buf out cleanup(buf_fini) = {};
+    struct record record = {};
     struct upload u;
     if (c->at.directory)
         return refuse(c, DirectoryObjectContainsData,
                       "a key that ends with a slash is a directory, and has no content");
     int r = record_of_request(c, &record);
     if (r < 0 || (r = s3_tags_of_request(c, &record)) < 0 || (r = choose_checksum(c, &record)) < 0 ||
-        (r = object_condition(c, &(struct condition){0})) < 0 || (r = upload_create(c, &record, &u)) < 0)
+        (r = object_condition(c, &(struct condition){})) < 0 || (r = upload_create(c, &record, &u)) < 0)
         return r;
     xml_put(&out, "Bucket", c->at.bucket);
     xml_put(&out, "Key", c->at.key);
@@ -128,7 +128,7 @@ static bool store_may_copy(const struct call *c, const struct upload *u, const s
 
 int s3_copy_part(struct call *c)
 {
-    struct upload u = {0};
+    struct upload u = {};
     struct place from;
     struct object *source = NULL;
     uint64_t length;
@@ -162,8 +162,8 @@ static void put_upload_details(struct buf *out, uint32_t uid, const struct recor
 
 int s3_list_parts(struct call *c)
 {
-    struct buf out cleanup(buf_fini) = {0};
-    struct parts parts cleanup(parts_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
+    struct parts parts cleanup(parts_fini) = {};
     struct upload u;
     uint64_t limit = PAGE_MAX, after = 0, last = 0;
     uint32_t i = 0;
@@ -254,7 +254,7 @@ static void put_upload(struct call *c, struct buf *out, const struct found_uploa
 
 int s3_list_uploads(struct call *c)
 {
-    struct buf out cleanup(buf_fini) = {0}, all cleanup(buf_fini) = {0}, prefixes cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {}, all cleanup(buf_fini) = {}, prefixes cleanup(buf_fini) = {};
     const char *prefix = call_param(c, "prefix"), *delimiter = call_param(c, "delimiter");
     const struct found_upload after = {call_param(c, "key-marker"), call_param(c, "upload-id-marker")};
     struct found_upload last = {"", ""};

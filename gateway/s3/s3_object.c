@@ -56,7 +56,7 @@ void record_format(const struct record *record, struct buf *out)
 
 int record_put(struct curvine *cv, uint64_t inode, const struct record *record, uint32_t flags)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     record_format(record, &text);
     return files_do(cv, .op = CURVINE_SETXATTR, .inode = inode, .name = {OBJECT_XATTR, TEXT(OBJECT_XATTR).n},
                     .value = {(const char *)text.p, (uint32_t)text.n}, .flags = flags);
@@ -97,7 +97,7 @@ bool field_is_of_storage(const char *name)
 int record_of_request(struct call *c, struct record *record)
 {
     const struct text meta = TEXT("x-amz-meta-");
-    struct fields given = {0};
+    struct fields given = {};
     size_t metadata = 0, all = 0, count = 0;
     const bool uploads = c->at.bucket_attr.flags & ATTR_IN_BUCKET;
     fields_for_each (h, &c->x->headers)
@@ -250,14 +250,14 @@ bool place_escapes(const struct place *at)
  * written. */
 void place_escape(struct call *c, struct place *at)
 {
-    struct buf escaped cleanup(buf_fini) = {0}, key cleanup(buf_fini) = {0};
+    struct buf escaped cleanup(buf_fini) = {}, key cleanup(buf_fini) = {};
     if (!at->key || !place_escapes(at) || (at->path && !strstr(at->key, "%~")) || !is_utf8(at->key))
         return;
     const struct text plain = {at->key, (uint32_t)strlen(at->key) - at->directory};
     if ((plain.n ? ufs_key_to_path(plain, false, &escaped) : buf_append(&escaped, "%~", 2)) < 0 ||
         files_path_fault(text_in(&escaped)))
         return;
-    if (at->path && ufs_path_to_key(plain, &key) < 0 && files_stat(c->cv, at->path, &(struct curvine_attr){0}) == 0)
+    if (at->path && ufs_path_to_key(plain, &key) < 0 && files_stat(c->cv, at->path, &(struct curvine_attr){}) == 0)
         return; /* a mount has created a file with exactly this name, so use it without escaping */
     at->path = arena_printf(c->arena, "%s/" TEXT_FMT, at->bucket_path, TEXT_ARG(text_in(&escaped)));
     if (!at->directory && !strstr(at->path, "/%~.") && !strstr(at->path, "/%~>"))
@@ -374,12 +374,12 @@ static int describe(struct call *c, const struct place *at, struct object *o)
 
 static int query_bucket(struct call *c, struct object *o, uint16_t type, const void *message)
 {
-    struct buf response cleanup(buf_fini) = {0};
+    struct buf response cleanup(buf_fini) = {};
     int r = client_query(c->cv, type, message_desc(type), message, 0, &response);
     if (r < 0)
         return r;
     account_forget_record(c->x->account, o->attr.inode);
-    return describe(c, &(struct place){0}, o);
+    return describe(c, &(struct place){}, o);
 }
 
 int object_sync_tags(struct call *c, struct object *o, const char *tags)
@@ -424,7 +424,7 @@ static uint32_t lookup_flags(const struct call *c, const struct place *at, enum 
 static int find_object(struct call *c, struct place *at, enum find_mode how, struct object *ret)
 {
     for (int tries = 0; at->path && tries < PLACE_TRIES; tries++) {
-        struct object o = {0};
+        struct object o = {};
         int r = stat_as(c, at, lookup_flags(c, at, how), &o.attr);
         if ((r == -ENOENT || r == -ENOTDIR) && how != PEEK && !tries && place_refresh(c, at))
             continue; /* another program has just written the object */
@@ -517,7 +517,7 @@ static int stat_before_write(struct call *c, bool exclusive, struct object *o)
 int object_condition(struct call *c, struct condition *ret)
 {
     const char *match = header_of(c->x, "if-match"), *none = header_of(c->x, "if-none-match");
-    struct object o = {0};
+    struct object o = {};
     if (none && (match || !equals(none, "*")))
         return refuse(c, NotImplemented, "a write takes either If-Match, or If-None-Match: *");
     int r = stat_before_write(c, none, &o);
@@ -592,7 +592,7 @@ int object_publish_by(struct call *c, struct curvine_request *q, const struct co
     q->if_version = when->version;
     int r = object_place(c, q);
     if (c->fault.code == S3_PreconditionFailed && when->when == CURVINE_IF_SAME &&
-        object_peek(c, &c->at, &(struct object){0}) == -ENOENT)
+        object_peek(c, &c->at, &(struct object){}) == -ENOENT)
         return refuse_missing(c);
     if (r == 0)
         peer_give_time(c, &q->attr);
@@ -611,7 +611,7 @@ uint32_t object_copy_mode(const struct curvine_attr *source)
 int object_publish_copy(struct call *c, const struct curvine_attr *source, const struct record *record,
                         const struct condition *when)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     /* Let the gateway copy instead if the new file needs other permissions, which the bucket's own copy cannot set. */
     if (peer_needs_rights(c, &record->fields) || object_copy_mode(source) != DEFFILEMODE)
         return -EXDEV;
@@ -648,7 +648,7 @@ int directory_prune(struct curvine *cv, const char *path)
  * that the master would refuse. */
 void object_prune(struct account *a, const char *top, const char *path)
 {
-    struct arena arena cleanup(arena_release) = {0};
+    struct arena arena cleanup(arena_release) = {};
     char *above = arena_copy(&arena, text_of(path));
     for (char *slash; (slash = strrchr(above + strlen(top) + 1, '/'));) {
         struct curvine_request q = {.op = CURVINE_LOOKUP, .path = above};

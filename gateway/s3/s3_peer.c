@@ -136,7 +136,7 @@ int peer_give_rights(struct call *c, uint64_t inode, struct fields *fields)
                                                .mode = narrow_permissions(c, wanted.mode));
     if (r < 0)
         return r;
-    struct fields rest = {0}; /* a retry may still need the caller's fields */
+    struct fields rest = {}; /* a retry may still need the caller's fields */
     fields_for_each (f, fields)
         if (!equals(f->name, FIELD_MODE) && !equals(f->name, FIELD_UID) && !equals(f->name, FIELD_GID))
             fields_add(&rest, c->arena, f->name, f->value);

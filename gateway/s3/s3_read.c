@@ -129,7 +129,7 @@ static void reply_description(struct call *c, const struct object *o, bool whole
         exchange_reply(x, "x-amz-tagging-count", arena_printf(c->arena, "%u", tag_count));
     if (!o->tag.kind || !equals(call_header(c, "x-amz-checksum-mode"), "ENABLED"))
         return;
-    const uint64_t parts = c->part_number ? find_part(o, 0, &(struct download_range){0}) : 0;
+    const uint64_t parts = c->part_number ? find_part(o, 0, &(struct download_range){}) : 0;
     const char *checksum = parts ? checksum_of_part(c, o, c->part_number, parts) : NULL;
     if (checksum || whole) {
         exchange_reply(x, checksum_infos[o->tag.kind].header,
@@ -148,7 +148,7 @@ static int set_response_head(struct call *c, const struct object *o, struct down
     const char *match = header_of(c->x, "if-match"); /* clients also compare the response's ETag with this header */
     exchange_reply(c->x, "ETag", arena_printf(c->arena, "\"%s\"", match ? object_etag_in(c, o, match) : o->tag.etag));
     exchange_reply(c->x, "Last-Modified", exchange_date(c->x, o->tag.time_ns));
-    *ret = (struct download_range){0};
+    *ret = (struct download_range){};
     if (status == 304)
         return call_respond(c, 304);
     int r = c->part_number ? range_of_part(c, o, &range) : range_of_header(c, o, &range);
@@ -181,7 +181,7 @@ static bool read_small(struct call *c, const struct object *o, struct download_r
 
 static int read_link(struct call *c, const struct object *o, struct download_range range)
 {
-    struct buf target cleanup(buf_fini) = {0};
+    struct buf target cleanup(buf_fini) = {};
     int r = peer_read_link(c, o->attr.inode, &target);
     if (r < 0 || target.n != o->size)
         return r ?: -ESTALE;
@@ -190,7 +190,7 @@ static int read_link(struct call *c, const struct object *o, struct download_ran
 
 static bool is_frozen(struct call *c)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_attachment_list request = {.head = client_thread_head()};
     struct msg_attachment_list_response response;
     if (client_query(c->cv, MSG_attachment_list, msg_attachment_list_desc(), &request, 0, &body) < 0 ||
@@ -252,7 +252,7 @@ static int put_parts(struct call *c, const struct object *o, uint64_t count, str
         xml_put_number(out, "MaxParts", limit);
         xml_put(out, "IsTruncated", last < count ? "true" : "false");
         for (uint64_t number = skipped + 1; number <= last; number++) {
-            struct download_range part = {0};
+            struct download_range part = {};
             find_part(o, number, &part);
             put(out, "<Part>");
             xml_put_number(out, "PartNumber", number);
@@ -269,7 +269,7 @@ int s3_get_attributes(struct call *c)
 {
     static const char *const known[] = {"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"};
     const char *wanted = call_header(c, "x-amz-object-attributes");
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     struct object o;
     if (!wanted || !*wanted)
         return refuse(c, InvalidRequest, "the request needs x-amz-object-attributes");
@@ -283,7 +283,7 @@ int s3_get_attributes(struct call *c)
     int r = s3_need_object(c, object_find(c, &c->at, &o));
     if (r < 0)
         return r;
-    const uint64_t parts = find_part(&o, 0, &(struct download_range){0});
+    const uint64_t parts = find_part(&o, 0, &(struct download_range){});
     xml_put(&out, "ETag", strstr(wanted, "ETag") ? o.tag.etag : NULL);
     if (strstr(wanted, "Checksum") && o.tag.kind) {
         put(&out, "<Checksum>");

@@ -369,7 +369,7 @@ void s3_tidy(struct account *a)
         return;
     struct client_listing d cleanup(client_listing_fini) = {.cv = a->cv, .inode = root.inode};
     while (client_listing_next(&d) > 0) {
-        struct arena arena cleanup(arena_release) = {0};
+        struct arena arena cleanup(arena_release) = {};
         /* Skip a bucket without a subdirectory: it has no uploads, and a lookup would list its store. */
         if (S_ISDIR(d.attr->mode) && d.attr->nlink != 2 && !(d.attr->flags & CURVINE_READ_ONLY))
             staging_tidy(a, arena_printf(&arena, "%s/%s", a->gateway->root, d.name), false);

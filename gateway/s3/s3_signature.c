@@ -38,7 +38,7 @@ static int old_version(struct s3_fault *f)
 /* Parses a time. Only a text that has exactly this format is accepted. */
 static bool parse_time(const char *text, const char *format, int64_t *ret_s)
 {
-    struct tm tm = {0};
+    struct tm tm = {};
     char again[32];
     const char *end = strptime(text, format, &tm);
     if (!end || *end)
@@ -66,7 +66,7 @@ static void keep_signature(struct signature *s, const char *given)
 
 static int read_header(struct exchange *x, const char *header, int64_t now_s, struct signature *s, struct s3_fault *f)
 {
-    struct fields parts = {0};
+    struct fields parts = {};
     int64_t date_s;
     if (begins(header, "AWS "))
         return old_version(f);
@@ -88,7 +88,7 @@ static int read_header(struct exchange *x, const char *header, int64_t now_s, st
     s->date = header_of(x, "x-amz-date");
     if (!s->date && parse_date(header_of(x, "date"), &date_s)) {
         char *date = arena_take(&x->arena, 32);
-        strftime(date, 32, "%Y%m%dT%H%M%SZ", gmtime_r(&(time_t){date_s}, &(struct tm){0}));
+        strftime(date, 32, "%Y%m%dT%H%M%SZ", gmtime_r(&(time_t){date_s}, &(struct tm){}));
         s->date = date;
     }
     if (!s->date || !parse_time(s->date, "%Y%m%dT%H%M%SZ", &date_s))
@@ -144,7 +144,7 @@ int signature_read(struct exchange *x, int64_t now_s, struct s3_fault *f, struct
     const char *header = header_of(x, "authorization");
     const bool link =
         param_of(x, "X-Amz-Algorithm") || param_of(x, "X-Amz-Credential") || param_of(x, "X-Amz-Signature");
-    struct signature s = {0};
+    struct signature s = {};
     if (header && link)
         return s3_refuse(f, InvalidArgument, "the request is signed in both its headers and its link");
     if (!header && !link)
@@ -172,7 +172,7 @@ static int by_name_and_value(const void *a, const void *b)
 
 static void put_query(struct buf *out, struct exchange *x)
 {
-    struct fields sorted = {0};
+    struct fields sorted = {};
     fields_for_each (p, &x->params)
         if (!equals(p->name, "X-Amz-Signature"))
             fields_add(&sorted, &x->arena, arena_encode(&x->arena, p->name, false),
@@ -222,7 +222,7 @@ static bool signs(const struct signature *s, const char *algorithm, const char *
 
 static bool signs_request(struct exchange *x, const struct signature *s, const char *path, bool query_as_sent)
 {
-    struct buf request cleanup(buf_fini) = {0};
+    struct buf request cleanup(buf_fini) = {};
     struct checksum sum;
     char hash[SHA256_HEX + 1];
     put(&request, "%s\n%s\n", x->method, path);

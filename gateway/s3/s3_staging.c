@@ -70,7 +70,7 @@ const char *upload_temporary_path(struct call *c, const struct upload *u)
  * key, so it leaves that file if it fails or dies in between. */
 static int remove_temporary(struct account *a, const char *staging, const char *id, const struct curvine_attr *upload)
 {
-    struct arena arena cleanup(arena_release) = {0};
+    struct arena arena cleanup(arena_release) = {};
     struct record record;
     int r = upload->flags & CURVINE_BUCKET_FIRST ? record_get(a, upload, &arena, &record) : -ENOENT;
     char *key = r < 0 ? NULL : arena_decode(&arena, text_of(fields_get(&record.fields, FIELD_KEY)), false);
@@ -80,7 +80,7 @@ static int remove_temporary(struct account *a, const char *staging, const char *
         return files_is_missing(r) ? 0 : r;
     const char *home = arena_copy(&arena, (struct text){staging, (uint32_t)(strrchr(staging, '/') - staging)});
     const char *path = temporary_beside(&arena, arena_printf(&arena, "%s/%s", home, key), id);
-    r = files_stat(a->cv, path, &(struct curvine_attr){0});
+    r = files_stat(a->cv, path, &(struct curvine_attr){});
     if (r == 0 && (r = files_do(a->cv, .op = CURVINE_UNLINK, .path = path, .path_flags = CURVINE_NO_TRASH)) == 0)
         object_prune(a, home, path);
     return files_is_missing(r) ? 0 : r;
@@ -90,7 +90,7 @@ static int remove_temporary(struct account *a, const char *staging, const char *
  * removed last, when no file can be renamed to it any more. */
 static void remove_gone(struct account *a, const char *staging, const char *id)
 {
-    struct arena arena cleanup(arena_release) = {0};
+    struct arena arena cleanup(arena_release) = {};
     const char *path = arena_printf(&arena, "%s/" GONE "%s", staging, id);
     struct curvine_attr attr;
     int r = files_stat(a->cv, path, &attr);
@@ -105,7 +105,7 @@ static void remove_gone(struct account *a, const char *staging, const char *id)
 
 static int make_gone(struct curvine *cv, const char *staging, const char *id)
 {
-    struct arena arena cleanup(arena_release) = {0};
+    struct arena arena cleanup(arena_release) = {};
     return files_do(cv, .op = CURVINE_RENAME, .path = arena_printf(&arena, "%s/%s", staging, id),
                     .path2 = arena_printf(&arena, "%s/" GONE "%s", staging, id));
 }
@@ -139,7 +139,7 @@ int upload_end(struct call *c, const struct upload *u, bool now)
 
 void staging_tidy(struct account *a, const char *home, bool all)
 {
-    struct arena arena cleanup(arena_release) = {0};
+    struct arena arena cleanup(arena_release) = {};
     const char *staging = arena_printf(&arena, "%s/" STAGING_NAME, home);
     struct curvine_attr attr;
     if (files_stat(a->cv, staging, &attr) < 0 || !(attr.flags & ATTR_STAGED))
@@ -262,7 +262,7 @@ static int take_slot(struct call *c, const struct upload *u, uint32_t number, st
     int r = files_run(c->cv, &slot);
     if (r < 0)
         return r == -EEXIST ? 0 : r;
-    r = files_stat(c->cv, upload_path(c, u, "sealed"), &(struct curvine_attr){0});
+    r = files_stat(c->cv, upload_path(c, u, "sealed"), &(struct curvine_attr){});
     if (r != -ENOENT || (r = files_run(c->cv, &data)) < 0) {
         release_slot(c);
         return r;
@@ -317,11 +317,11 @@ static int end_in_slot(struct call *c, const struct writing_part *w, const struc
     int r = curvine_fsync(c->payload.file), closed = curvine_file_close(take(c->payload.file));
     if (r < 0 || (r = closed) < 0 || (r = record_put(c->cv, w->slot, record, 0)) < 0)
         return r;
-    r = files_stat(c->cv, w->own_path, &(struct curvine_attr){0});
+    r = files_stat(c->cv, w->own_path, &(struct curvine_attr){});
     if (r == 0)
         r = files_do(c->cv, .op = CURVINE_UNLINK, .path = w->own_path);
     if (r == 0 || r == -ENOENT) /* checks that the upload still exists */
-        r = files_stat(c->cv, w->slot_path, &(struct curvine_attr){0});
+        r = files_stat(c->cv, w->slot_path, &(struct curvine_attr){});
     return r < 0 ? r : files_sync(c->cv, 0);
 }
 
@@ -411,5 +411,5 @@ int parts_load(struct call *c, const struct upload *u, struct parts *ret)
 void parts_fini(struct parts *p)
 {
     buf_fini(&p->all);
-    *p = (struct parts){0};
+    *p = (struct parts){};
 }

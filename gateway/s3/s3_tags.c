@@ -29,7 +29,7 @@ static bool is_tag_text(const char *s, size_t limit)
 
 static int set_tags(struct call *c, const struct fields *tags, enum s3_code if_twice, struct record *record)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     const uint32_t limit = c->at.key ? OBJECT_TAGS_MAX : BUCKET_TAGS_MAX;
     if (tags->n > limit)
         return refuse(c, BadRequest, "the limit is %u tags", limit);
@@ -53,7 +53,7 @@ static int set_tags(struct call *c, const struct fields *tags, enum s3_code if_t
 int s3_tags_of_request(struct call *c, struct record *record)
 {
     const char *header = call_header(c, "x-amz-tagging");
-    struct fields tags = {0};
+    struct fields tags = {};
     if (header && !is_percent_encoded(header))
         return refuse(c, InvalidArgument, "x-amz-tagging is not percent-encoded");
     if (header && !fields_parse_query(&tags, c->arena, header))
@@ -65,7 +65,7 @@ int s3_tags_of_request(struct call *c, struct record *record)
 
 int s3_tags_of_xml(struct call *c, const struct xml *set, struct record *record)
 {
-    struct fields tags = {0};
+    struct fields tags = {};
     xml_for_each (tag, set, "Tag") {
         const char *key = xml_text(tag, "Key"), *value = xml_text(tag, "Value");
         if (!key || !value)
@@ -102,11 +102,11 @@ static int find_and_query(struct call *c, const char *tags, struct object *ret, 
 
 int s3_get_tags(struct call *c)
 {
-    struct buf out cleanup(buf_fini) = {0};
-    struct fields tags = {0};
+    struct buf out cleanup(buf_fini) = {};
+    struct fields tags = {};
     struct object o;
     /* Always ask the bucket: no listing shows that others have changed the tags. */
-    int r = find_and_query(c, NULL, &o, &(int){0});
+    int r = find_and_query(c, NULL, &o, &(int){});
     if (r < 0)
         return r;
     const char *text = fields_get(&o.record.fields, FIELD_TAGS);
@@ -126,7 +126,7 @@ int s3_get_tags(struct call *c)
 
 static int replace_tags(struct call *c, const struct xml *set, unsigned status)
 {
-    struct record wanted = {0};
+    struct record wanted = {};
     struct object o;
     int requested = 0, r = s3_tags_of_xml(c, set, &wanted);
     if (r < 0 || (r = find_and_query(c, fields_get(&wanted.fields, FIELD_TAGS) ?: "", &o, &requested)) < 0)

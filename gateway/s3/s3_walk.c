@@ -91,7 +91,7 @@ static bool is_key(const struct walk *w, const char *name, const struct curvine_
 
 static bool is_listed(const struct walk *w, const char *name, const struct curvine_attr *attr)
 {
-    struct buf key cleanup(buf_fini) = {0};
+    struct buf key cleanup(buf_fini) = {};
     return is_key(w, name, attr) && !is_escaped(w, name, &key);
 }
 
@@ -211,7 +211,7 @@ static int gather_escaped(struct level *l, uint64_t directory, const char *start
     int r;
     name_before(ODD, strlen(ODD), d.name);
     while ((r = client_listing_next(&d)) > 0 && begins(d.name, ODD)) {
-        struct buf key cleanup(buf_fini) = {0};
+        struct buf key cleanup(buf_fini) = {};
         if (!is_key(l->w, d.name, d.attr) || !is_escaped(l->w, d.name, &key))
             continue;
         must(buf_append(&key, "", 1));

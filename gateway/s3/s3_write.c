@@ -213,8 +213,8 @@ static int check_source_record(struct call *c, struct writing *w)
 static int plan_copy(struct call *c, struct writing *w, bool opens)
 {
     const char *algorithm = call_header(c, "x-amz-checksum-algorithm");
-    struct record given = {0};
-    w->record = (struct record){0};
+    struct record given = {};
+    w->record = (struct record){};
     int r = record_of_request(c, &given);
     if (r < 0 || (w->new_tags && (r = s3_tags_of_request(c, &w->record)) < 0) ||
         (r = s3_find_source(c, opens, &w->from, &w->source)) < 0 || (r = check_source_record(c, w)) < 0)
@@ -258,7 +258,7 @@ static int copy_in_store(struct call *c, struct writing *w, struct buf *out)
 
 static int copy_content(struct call *c, const struct object *o)
 {
-    struct buf target cleanup(buf_fini) = {0};
+    struct buf target cleanup(buf_fini) = {};
     if (!S_ISLNK(o->attr.mode))
         return payload_copy(c, c->source, 0);
     return peer_read_link(c, o->attr.inode, &target) ?: payload_take(c, target.p, target.n) ?: payload_end(c);
@@ -375,7 +375,7 @@ static int find_to_delete(struct call *c, struct place *at, const char *match, s
 /* Deletes one key; a missing key is no error. match: the If-Match value, which may be NULL. */
 static int delete_key(struct call *c, struct place *at, const char *match)
 {
-    struct object o = {0};
+    struct object o = {};
     int r = find_to_delete(c, at, match, &o);
     if (r == -ENOENT && at->path && at->directory && files_stat(c->cv, at->path, &o.attr) == 0 && S_ISDIR(o.attr.mode))
         (void)directory_prune(c->cv, at->path); /* removes an implicit directory that a mount has emptied */

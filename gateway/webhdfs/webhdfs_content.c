@@ -97,7 +97,7 @@ int web_create(struct web_call *c)
 
 int web_append_begin(struct web_call *c)
 {
-    int r = open_file(c, c->path, O_WRONLY | O_APPEND, &c->file, &(struct curvine_attr){0});
+    int r = open_file(c, c->path, O_WRONLY | O_APPEND, &c->file, &(struct curvine_attr){});
     return r < 0 || web_flag(c, "data", false) ? r : redirect(c);
 }
 
@@ -109,7 +109,7 @@ int web_append(struct web_call *c)
 static int copy_to_end(struct web_call *c, const char *path)
 {
     struct curvine_file *from cleanup(files_close_p) = NULL;
-    int64_t r = open_file(c, path, O_RDONLY | CURVINE_ONE_STATE, &from, &(struct curvine_attr){0});
+    int64_t r = open_file(c, path, O_RDONLY | CURVINE_ONE_STATE, &from, &(struct curvine_attr){});
     if (r == 0 && (r = curvine_copy_range(from, 0, c->file, c->offset, 0)) > 0)
         c->offset += (uint64_t)r;
     return (int)min(r, (int64_t)0);
@@ -119,7 +119,7 @@ static int copy_to_end(struct web_call *c, const char *path)
  * are removed. */
 int web_concat(struct web_call *c)
 {
-    struct fields sources = {0};
+    struct fields sources = {};
     struct curvine_attr attr;
     int r = web_stat(c, c->path, &attr);
     for (char *rest = arena_copy(&c->x->arena, text_of(web_param(c->x, "sources"))), *name;
@@ -128,7 +128,7 @@ int web_concat(struct web_call *c)
         if ((r = web_path(c, name, &path)) == 0 && (!*name || equals(path, c->path) || fields_get(&sources, path)))
             r = web_throw(c, 400, JAVA_ARGUMENT, "sources must name other files, each once");
         if (r == 0) /* check this now: later the target has the sources' bytes, and a retry would append them again */
-            r = tree_check_removal(c->cv, NULL, path, CURVINE_NO_SYMLINKS, &(struct curvine_attr){0});
+            r = tree_check_removal(c->cv, NULL, path, CURVINE_NO_SYMLINKS, &(struct curvine_attr){});
         fields_add(&sources, &c->x->arena, path, name);
     }
     if (r < 0 || (r = files_open_unnamed(c->cv, c->path, attr.mode & 01777, 0, &c->file)) < 0)

@@ -133,7 +133,7 @@ int web_list(struct web_call *c)
 /* Serves LISTSTATUS_BATCH. remainingEntries is 0 or 1, because clients only check whether any entries remain. */
 int web_list_batch(struct web_call *c)
 {
-    struct web_listing l = {0};
+    struct web_listing l = {};
     const char *after = web_param(c->x, "startafter");
     strncpy(l.after, after ? after : "", FILES_NAME_MAX);
     put(&c->x->body, "{\"DirectoryListing\":{\"partialListing\":");
@@ -150,7 +150,7 @@ static const char *or_root(const char *path)
 int web_summary(struct web_call *c)
 {
     struct tree_size t;
-    int r = web_stat(c, c->path, &(struct curvine_attr){0});
+    int r = web_stat(c, c->path, &(struct curvine_attr){});
     if (r < 0 || (r = tree_measure(c->cv, client_thread.caller, or_root(c->path), CURVINE_NO_SYMLINKS, &t)) < 0)
         return r == -ELOOP ? -ENOENT : r;
     put(&c->x->body,

@@ -38,7 +38,7 @@ static int load_confs(struct journal_driver *d, struct raft_conf confs[2], struc
     const struct journal_state *t = journal_store_state(d->options.store);
     uint32_t from = t->conf_count > 2 ? t->conf_count - 2 : 0;
     for (uint32_t i = from; i < t->conf_count; i++) {
-        struct buf bytes cleanup(buf_fini) = {0};
+        struct buf bytes cleanup(buf_fini) = {};
         int r = journal_store_conf(d->options.store, t->confs[i], &bytes);
         if (r == 0)
             r = raft_conf_decode(bytes.p, bytes.n, &confs[i - from]);

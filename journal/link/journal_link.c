@@ -156,7 +156,7 @@ static bool is_repeated_attach(struct journal_link *l, uint64_t master, int resu
 static void on_attach(struct link_peer *p, const struct msg_link_attach *m)
 {
     struct journal_link *l = p->l;
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     int r = check_attach(l, m, &why);
     p->again = is_repeated_attach(l, m->master, r);
     if (r < 0) {

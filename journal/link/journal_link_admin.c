@@ -185,7 +185,7 @@ static const struct {
 
 void link_on_admin(struct journal_link *l, const struct msg_link_admin *m)
 {
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     int r = -CV_UNKNOWN_MESSAGE;
     for (size_t i = 0; i < array_size(commands); i++) {
         if (text_equal(m->command, text_of(commands[i].command)))

@@ -56,7 +56,7 @@ static void dialed(struct journal_dial *d, int result)
 {
     struct link_identify *i = container_of(d, struct link_identify, dial);
     struct journal_link *l = i->l;
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     char node[17];
     bool connected = result == 0;
     if (result == 0 && d->to_index && !d->digest[0]) {
@@ -83,7 +83,7 @@ static void dialed(struct journal_dial *d, int result)
 static void digested(struct journal_digest_job *job, int result)
 {
     struct link_identify *i = container_of(job, struct link_identify, job);
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     if (result == 0)
         result = journal_digest_write(&job->digest, i->l->options.node, &text);
     else

@@ -74,7 +74,7 @@ static bool send_proposed_entries(struct journal_link *l, uint64_t limit)
 static void send_entries(struct journal_link *l, const struct journal_entry *const *entries, uint32_t count)
 {
     struct link_session *s = &l->session;
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     struct iovec data[RAFT_APPEND_ENTRIES_MAX];
     uint32_t bytes = 0;
     int r = 0;

@@ -113,7 +113,7 @@ static void forget_in(struct peer_in *in)
 static void respond_to_digest_query(struct peer_in *in, const struct journal_digest *d, int result)
 {
     const struct journal_self *self = &in->p->options.self;
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     struct msg_peer_hello_response a = {.version = PEER_VERSION_MAX,
                                         .node = self->node,
                                         .cluster = uuid_bytes(&self->cluster),

@@ -202,7 +202,7 @@ void journal_snapshots_set_rate(struct journal_snapshots *s, uint64_t rate)
     if (rate == s->options.rate)
         return;
     s->options.rate = rate;
-    s->rate = (struct rate){0}; /* reset the limiter, so that data delayed by the old rate is sent now */
+    s->rate = (struct rate){}; /* reset the limiter, so that data delayed by the old rate is sent now */
     list_for_each_safe (e, &s->bulks) {
         struct bulk *b = list_entry(e, struct bulk, link);
         if (loop_timer_running(&b->rate)) {

@@ -180,7 +180,7 @@ static void discard(struct journal_snapshots *s)
 static void switch_over(struct journal_snapshots *s)
 {
     struct fetch *f = &s->fetch;
-    struct buf encoded cleanup(buf_fini) = {0};
+    struct buf encoded cleanup(buf_fini) = {};
     f->state = FETCH_SWITCH;
     struct journal_install install = {
         .index = f->manifest.index,

@@ -23,7 +23,7 @@ static char *join(const char *a, const char *b)
     return asprintf(&path, "%s/%s", a, b) < 0 ? NULL : path;
 }
 
-/* ---- receiving ----------------------------------------------------------------------------------------------------- */
+/* ---- receiving -------------------------------------------------------------------------------------------------- */
 
 static int remove_unlisted_files(const char *staging, const struct manifest *m)
 {
@@ -120,7 +120,7 @@ int files_read(const char *path, uint64_t offset, uint8_t *p, uint32_t n, uint32
     return 0;
 }
 
-/* ---- what is left over --------------------------------------------------------------------------------------------- */
+/* ---- what is left over ------------------------------------------------------------------------------------------ */
 
 static bool is_ours(const char *name, const struct stat *st, uint64_t lease_s)
 {

@@ -389,7 +389,7 @@ int journal_store_compact(struct journal_store *s, uint64_t first)
         r = write_result(s, journal_db_flush_log(&s->db));
     if (r < 0)
         return r;
-    uint8_t start[8] = {0}, end[8];
+    uint8_t start[8] = {}, end[8];
     put_be64(end, first - 1); /* the end of this key range is inclusive */
     char *error = NULL;
     rocksdb_delete_file_in_range_cf(s->db.db, s->db.family[JOURNAL_LOG], (char *)start, sizeof(start), (char *)end,

@@ -177,7 +177,7 @@ static char *open_to_read(const char *dir, struct journal_db *d)
 int journal_db_open(const char *dir, enum journal_db_mode mode, uint64_t memtable_bytes, struct buf *why,
                     struct journal_db *ret)
 {
-    struct buf scratch cleanup(buf_fini) = {0};
+    struct buf scratch cleanup(buf_fini) = {};
     why = why ? why : &scratch;
     struct journal_db d cleanup(journal_db_close) = JOURNAL_DB_NONE;
     if (!memtable_bytes)

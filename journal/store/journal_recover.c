@@ -97,7 +97,7 @@ int journal_compare(struct journal_copy *copies, uint32_t n, uint32_t *ret_best)
 int journal_alone_conf(const struct journal_store *s, struct raft_conf *ret)
 {
     const struct journal_state *t = &s->state;
-    struct buf bytes cleanup(buf_fini) = {0};
+    struct buf bytes cleanup(buf_fini) = {};
     struct raft_conf conf;
     if (t->conf_count == 0)
         return -ENOENT;
@@ -191,7 +191,7 @@ static int read_old(const char *dir, struct buf *why, struct uuid *cluster, uint
         return -ENAMETOOLONG;
     struct journal_db db cleanup(journal_db_close) = JOURNAL_DB_NONE;
     struct journal_state state = {.node = 0};
-    struct buf scratch cleanup(buf_fini) = {0};
+    struct buf scratch cleanup(buf_fini) = {};
     int r = journal_db_open(path, JOURNAL_DB_READ, 0, &scratch, &db);
     if (r == 0)
         r = journal_state_load_ident(&db, &scratch, &state);

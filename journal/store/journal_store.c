@@ -144,7 +144,7 @@ static int write_founding(struct journal_store *s, const struct journal_format *
 
 int journal_store_format(const char *dir, const struct journal_format *format, struct buf *why)
 {
-    struct buf scratch cleanup(buf_fini) = {0};
+    struct buf scratch cleanup(buf_fini) = {};
     char cluster[UUID_STRING];
     why = why ? why : &scratch;
     if (mkdir(dir, 0750) < 0 && errno != EEXIST) {
@@ -257,7 +257,7 @@ static int open_checked(struct journal_store *s, const struct journal_store_opti
 int journal_store_whose(const char *dir, struct uuid *ret)
 {
     struct journal_store *s cleanup(journal_store_free_p) = NULL;
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     uint64_t wal_bytes;
     bool exists;
     int r = new_store(dir, &s);
@@ -286,7 +286,7 @@ int journal_store_whose(const char *dir, struct uuid *ret)
 int journal_store_open(const char *dir, const struct journal_store_options *options, struct buf *why,
                        struct journal_store **ret)
 {
-    struct buf scratch cleanup(buf_fini) = {0};
+    struct buf scratch cleanup(buf_fini) = {};
     why = why ? why : &scratch;
     static const struct journal_store_options none;
     options = options ? options : &none;

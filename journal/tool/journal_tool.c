@@ -52,7 +52,7 @@ static const struct option long_options[] = {
     {"repair-tail", no_argument, NULL, 'r'},
     {"journal-only", required_argument, NULL, 'J'},
     {"help", no_argument, NULL, 'h'},
-    {0},
+    {},
 };
 
 const char *journal_tool_commands(void)

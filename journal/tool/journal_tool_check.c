@@ -65,7 +65,7 @@ static void print_json(const struct tool *t, const struct journal_state *s, cons
 /* Open the log read-only and without checks. Returns TOOL_OK, or prints the error and returns the exit status. */
 static int open_to_inspect(struct tool *t, struct journal_store **ret)
 {
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     struct journal_store_options options = {.read_only = true, .no_check = true};
     int r = journal_store_open(t->dir, &options, &why, ret);
     return r < 0 ? tool_failed(t, r, &why) : TOOL_OK;
@@ -89,7 +89,7 @@ int tool_check(struct tool *t)
     if (t->repair_tail)
         return tool_repair_tail(t);
     struct journal_store *s cleanup(journal_store_free_p) = NULL;
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     int status = open_to_inspect(t, &s);
     if (status != TOOL_OK)
         return status;
@@ -122,7 +122,7 @@ int tool_check(struct tool *t)
 static void dump_entry(const struct tool *t, const struct journal_entry *e)
 {
     struct raft_conf conf;
-    struct buf members cleanup(buf_fini) = {0};
+    struct buf members cleanup(buf_fini) = {};
     if (e->type == RAFT_CONF && raft_conf_decode(e->data, e->size, &conf) == 0)
         (void)journal_conf_write(&conf, &members);
     if (t->json)

@@ -153,7 +153,7 @@ int tool_format(struct tool *t)
     }
     struct raft_conf conf = {.count = 0};
     uint8_t encoded[RAFT_CONF_ENCODED_MAX];
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     int r = 0;
     if (!join) {
         r = t->single ? single_conf(t, &conf, &format.node) : peers_conf(t, format.cluster, &conf, &format.node);

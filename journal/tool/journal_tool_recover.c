@@ -43,7 +43,7 @@ static int confirm(const struct tool *t, struct uuid cluster)
 
 static int open_store(const struct tool *t, const char *dir, bool read_only, bool no_check, struct journal_store **ret)
 {
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     struct journal_store_options options = {.read_only = read_only, .no_check = no_check};
     int r = journal_store_open(dir, &options, &why, ret);
     if (r == 0)
@@ -72,7 +72,7 @@ static void print_copy_json(const char *dir, const struct journal_copy *c, bool 
 {
     const struct journal_state *s = journal_store_state(c->store);
     char node[17];
-    struct buf name cleanup(buf_fini) = {0};
+    struct buf name cleanup(buf_fini) = {};
     (void)json_write_text(&name, dir);
     /* raw: this is JSON, whose strings are escaped already */
     printf("%s{\"dir\":%.*s,\"node\":\"%s\",\"incarnation\":%u,\"last_term\":%" PRIu64 ",\"first\":%" PRIu64
@@ -156,7 +156,7 @@ int tool_compare(struct tool *t)
 static int newest_conf(const struct journal_store *s, struct raft_conf *ret, uint64_t *ret_index)
 {
     const struct journal_state *t = journal_store_state(s);
-    struct buf bytes cleanup(buf_fini) = {0};
+    struct buf bytes cleanup(buf_fini) = {};
     if (t->conf_count == 0)
         return -ENOENT;
     *ret_index = t->confs[t->conf_count - 1];
@@ -292,7 +292,7 @@ static void say_waits(const struct tool *t, uint64_t node, struct uuid cluster)
  * that nothing is deleted; else 0. */
 static int say_rejoin(const struct tool *t, struct uuid *cluster, uint64_t *ret_waits)
 {
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     struct journal_store *s cleanup(journal_store_free_p) = NULL;
     struct journal_store_options options = {.read_only = true, .no_check = true};
     int r = journal_store_open(t->dir, &options, &why, &s);
@@ -327,8 +327,8 @@ static int say_rejoin(const struct tool *t, struct uuid *cluster, uint64_t *ret_
 
 int tool_rejoin(struct tool *t)
 {
-    struct uuid cluster = {{0}};
-    struct buf why cleanup(buf_fini) = {0};
+    struct uuid cluster = {};
+    struct buf why cleanup(buf_fini) = {};
     char text[17], id[UUID_STRING];
     uint64_t old, node;
     if (t->cluster && uuid_parse(t->cluster, &cluster) < 0) {
@@ -382,7 +382,7 @@ static int report_tail(const struct tool *t, int r, const struct buf *why, const
 int tool_repair_tail(struct tool *t)
 {
     struct journal_store *s cleanup(journal_store_free_p) = NULL;
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     struct tool_problems problems = {.tool = t};
     struct journal_check check = {.problem = tool_problem, .arg = &problems};
     uint64_t from;

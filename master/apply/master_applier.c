@@ -16,7 +16,7 @@
 
 #define TICK_MS 1000
 
-/* ---- the delta ---------------------------------------------------------------------------------------------------- */
+/* ---- the delta -------------------------------------------------------------------------------------------------- */
 
 /* Returns whether a snapshot or backup waits for the database to contain all applied entries. */
 static bool is_flush_wanted(const struct master_applier *s)
@@ -88,7 +88,7 @@ static void on_no_space(void *arg, int error)
     applier_schedule(s);
 }
 
-/* ---- one iteration ----------------------------------------------------------------------------------------------- */
+/* ---- one iteration ---------------------------------------------------------------------------------------------- */
 
 /* Keeps a timer running that closes the open batch after window_ns. */
 static void watch_window(struct master_applier *s, bool filling, uint64_t window_ns)
@@ -210,7 +210,7 @@ static bool on_checked(void *arg, uint64_t worker)
     return master_workers_checked(s->o.workers, worker, meta_incarnation(s->core->meta));
 }
 
-/* ---- lifetime ---------------------------------------------------------------------------------------------------- */
+/* ---- lifetime --------------------------------------------------------------------------------------------------- */
 
 int master_applier_new(struct master_core *core, const struct master_applier_options *options,
                        struct master_applier **ret)
@@ -339,7 +339,7 @@ int master_applier_push(struct master_applier *s, struct master_chain *chain)
         return r;
     }
     struct master_request *first = chain->first;
-    *chain = (struct master_chain){0};
+    *chain = (struct master_chain){};
     first->applier = s;
     first->job.run = pushed_run;
     loop_post(s->loop, &first->job);

@@ -13,7 +13,7 @@ static void finish(struct master_admin *a, int result)
     master_admin_done(a);
 }
 
-/* ---- flush ---------------------------------------------------------------------------------------------------------- */
+/* ---- flush ------------------------------------------------------------------------------------------------------ */
 
 static void respond_flushed(struct master_admin *a, uint64_t flushed)
 {
@@ -44,7 +44,7 @@ bool applier_admin_wants_flush(const struct master_applier *s)
     return false;
 }
 
-/* ---- requests for the journal ------------------------------------------------------------------------------------ */
+/* ---- requests for the journal ----------------------------------------------------------------------------------- */
 
 static int forward_to_journal(struct master_applier *s, struct master_admin *a)
 {

@@ -13,7 +13,7 @@
 static bool visit_ttl(void *arg, const struct meta_attachment_row *row)
 {
     uint64_t *longest_ms = arg;
-    struct attachment_cache cache = {0};
+    struct attachment_cache cache = {};
     for (struct text left = row->params, name, value; meta_param_next(&left, &name, &value);)
         if (row->mode == ATTACHMENT_SCRATCH && text_equal(name, TEXT(ATTACHMENT_TTL)))
             (void)attachment_cache_set(&cache, name, value, NULL);
@@ -26,7 +26,7 @@ static int put_record(struct master_applier *s, struct text value)
 {
     struct master_core *core = s->core;
     const struct msg_record_put put = {.kind = RECORD_CLOCK, .key = CLOCK_RECORD_KEY, .value = value};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct meta_request q cleanup(meta_request_fini);
     meta_request_init(&q);
     int r = msg_record_put_encode(&put, &body);
@@ -39,7 +39,7 @@ static int put_record(struct master_applier *s, struct text value)
 
 void applier_clock_undone(struct master_applier *s)
 {
-    struct rec_record stored = {0};
+    struct rec_record stored = {};
     (void)meta_record_find(s->core->meta, RECORD_CLOCK, CLOCK_RECORD_KEY, &stored);
     s->owes_clock = stored.revision < s->clock_revision;
 }

@@ -158,7 +158,7 @@ void applier_inner_fetch(struct master_applier *s)
         io_work(s->loop, &s->inner_fetch, inner_work, s, inner_fetched);
 }
 
-/* ---- sessions that did not renew ---------------------------------------------------------------------------------- */
+/* ---- sessions that did not renew -------------------------------------------------------------------------------- */
 
 struct expiry {
     struct master_applier *s;
@@ -193,7 +193,7 @@ static bool check_session(void *arg, uint64_t session, const struct meta_session
 static void trash_tick(struct master_applier *s, uint64_t now)
 {
     enum { FREE_SHARE = 10 };
-    struct master_workers_stats w = {0};
+    struct master_workers_stats w = {};
     if (s->o.workers)
         master_workers_get_stats(s->o.workers, now, &w);
     uint64_t wanted = w.awaited_bytes ? 0 : w.disk_capacity / FREE_SHARE;

@@ -8,7 +8,7 @@
 
 #define MODE_DRIFT 10 /* a client's clock may run a tenth slower than ours */
 
-/* ---- returning requests ------------------------------------------------------------------------------------------ */
+/* ---- returning requests ----------------------------------------------------------------------------------------- */
 
 void applier_give_back(struct master_applier *s, struct master_request *q)
 {
@@ -41,7 +41,7 @@ void applier_post(struct master_applier *s, bool released)
         if (!out->first)
             continue;
         struct master_request *first = out->first;
-        *out = (struct master_chain){0};
+        *out = (struct master_chain){};
         first->job.run = s->homes[i]->take_back;
         loop_post(s->homes[i]->loop, &first->job);
     }
@@ -63,7 +63,7 @@ void applier_refuse_waiting(struct master_applier *s, int error)
     }
 }
 
-/* ---- when responses may leave ------------------------------------------------------------------------------------ */
+/* ---- when responses may leave ----------------------------------------------------------------------------------- */
 
 /* Records that responses of this ack mode may leave for all batches up to `batch`. Returns whether that limit rose.
  * Readers check their own mode's limit first. */
@@ -82,7 +82,7 @@ bool applier_release(struct master_applier *s)
     struct master_core *c = s->core;
     bool local = s->modes & 1u << ACK_LOCAL;
     uint64_t safe = local ? max(s->commit_index, s->durable_index) : s->commit_index, committed;
-    struct master_chain chain = {0};
+    struct master_chain chain = {};
     uint64_t last = master_batches_release(&s->batches, safe, s->commit_index, &chain, &committed);
     if (last > committed) /* record the early acknowledgement before the responses leave */
         atomic_store(&c->early, max(c->early, last));

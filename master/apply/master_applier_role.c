@@ -29,7 +29,7 @@
 
 #define CONFIRM_AGAIN_MS 10
 
-/* ---- confirming the leadership ----------------------------------------------------------------------------------- */
+/* ---- confirming the leadership ---------------------------------------------------------------------------------- */
 
 /* Schedules another attempt to confirm the leadership. An attempt fails during a change of role, or when the journal
  * has too many pending. */
@@ -88,7 +88,7 @@ void master_applier_confirm(struct master_applier *s)
         loop_post(s->loop, &s->confirm);
 }
 
-/* ---- a later incarnation -------------------------------------------------------------------------------------------- */
+/* ---- a later incarnation ---------------------------------------------------------------------------------------- */
 
 void applier_report_incarnation(struct master_applier *s)
 {
@@ -117,7 +117,7 @@ void applier_role_init(struct master_applier *s)
     loop_timer_init(&s->confirm_again, confirm_again_fired);
 }
 
-/* ---- leading -------------------------------------------------------------------------------------------------------- */
+/* ---- leading ---------------------------------------------------------------------------------------------------- */
 
 /* Begins to serve clients as the leader once three things hold: the root directory exists, the namespace has recorded
  * the last recovery of the masters (its incarnation), and the migration of the feature level is committed. */
@@ -233,7 +233,7 @@ void applier_undo(struct master_applier *s, uint32_t position, int error, bool u
     struct meta *m = s->core->meta;
     struct meta_open_batch now = meta_batch_now(m);
     uint32_t before = s->batches.count;
-    struct master_chain chain = {0};
+    struct master_chain chain = {};
     record_undone_acks(s, position, unknown);
     uint64_t first = master_batches_undo(&s->batches, position, &chain);
     COUNT(s, batches_undone, before - s->batches.count);

@@ -87,7 +87,7 @@ void applier_on_snapshot_request(void *arg, const struct msg_link_snapshot_reque
     applier_schedule(s);
 }
 
-/* ---- installing a snapshot --------------------------------------------------------------------------------------- */
+/* ---- installing a snapshot -------------------------------------------------------------------------------------- */
 
 static int check_and_switch(void *arg)
 {

@@ -128,7 +128,7 @@ int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attac
 {
     struct master_core *c = arg;
     struct meta_attachment_row row;
-    struct buf list = {0};
+    struct buf list = {};
     int r = -ENOENT;
     master_core_read_lock(c);
     if (meta_attachment_find(c->meta, attachment, &row)) {
@@ -153,8 +153,8 @@ int master_attachments_describe(void *arg, uint32_t attachment, struct rec_attac
  * be able to identify the store. Returns the number of added parameters. */
 static int add_place_in_secret(const struct rec_attachment *m, const struct rec_attachment_param *p, struct buf *list)
 {
-    struct buf clear cleanup(auth_buf_wipe) = {0};
-    struct store_name shown = {0}, hidden = {0};
+    struct buf clear cleanup(auth_buf_wipe) = {};
+    struct store_name shown = {}, hidden = {};
     if (!text_equal(p->name, TEXT("connection_string")) ||
         (auth_encrypted_issuer(p->value).n && auth_ring_decrypt(auth_process_ring(), p->name, p->value, &clear) < 0))
         return 0;
@@ -203,7 +203,7 @@ static int mask_one(struct master_ufs *ufs, struct rec_attachment *m, struct buf
 int master_attachments_mask(struct master_ufs *ufs, const struct wire_list *attachments, struct buf *texts,
                             struct wire_list *ret)
 {
-    struct buf list cleanup(buf_fini) = {0}, failed cleanup(buf_fini) = {0}, left_out cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {}, failed cleanup(buf_fini) = {}, left_out cleanup(buf_fini) = {};
     int r = 0;
     rec_for_each (attachment, m, attachments) {
         if (r == 0)

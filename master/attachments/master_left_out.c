@@ -16,7 +16,7 @@ struct directory {
 
 void left_out_init(struct left_out *l)
 {
-    *l = (struct left_out){0};
+    *l = (struct left_out){};
     list_init(&l->directories);
 }
 

@@ -105,7 +105,7 @@ void master_ufs_set_describe(struct master_ufs *u,
     u->arg = arg;
 }
 
-/* ---- stopping: cancel the checks, close the attachments, then stop the loop -------------------------------------- */
+/* ---- stopping: cancel the checks, close the attachments, then stop the loop ------------------------------------- */
 
 void master_ufs_stop_if_done(struct master_ufs *u)
 {
@@ -230,7 +230,7 @@ void master_ufs_free_params(struct ufs_param *p, unsigned count)
     free(p);
 }
 
-/* ---- attachments ------------------------------------------------------------------------------------------------- */
+/* ---- attachments ------------------------------------------------------------------------------------------------ */
 
 static struct attachment *find(struct master_ufs *u, uint32_t id)
 {
@@ -434,7 +434,7 @@ static int open_attachment(struct master_ufs *u, struct attachment *m, const str
     return r;
 }
 
-/* ---- changed attachments ----------------------------------------------------------------------------------------- */
+/* ---- changed attachments ---------------------------------------------------------------------------------------- */
 
 /* Reopens the store if its parameters have changed. Running requests continue with the new ones. */
 static void renew(struct master_ufs *u, struct attachment *m, const struct rec_attachment *row)
@@ -456,7 +456,7 @@ static void renew(struct master_ufs *u, struct attachment *m, const struct rec_a
 static void renew_or_close(struct master_ufs *u, struct attachment *m)
 {
     struct rec_attachment row;
-    struct buf texts = {0};
+    struct buf texts = {};
     int r = u->describe(u->arg, m->id, &row, &texts);
     if (r == 0)
         renew(u, m, &row);
@@ -508,7 +508,7 @@ int master_ufs_of(struct master_ufs *u, uint32_t id, struct ufs **ret)
 {
     struct attachment *m;
     struct rec_attachment row;
-    struct buf texts = {0};
+    struct buf texts = {};
     assert_on_loop(u->loop);
     if (u->refusing)
         return -CV_STOPPING;
@@ -624,7 +624,7 @@ uint64_t master_ufs_freshness(struct master_ufs *u, uint32_t id, struct master_u
     pthread_mutex_lock(&u->lock);
     const struct attachment *m = find(u, id);
     const uint64_t stale_responses = m ? m->stale_responses : 0;
-    *ret = m && clock_ns() < m->slow.until_ns ? m->slow : (struct master_ufs_slow){0};
+    *ret = m && clock_ns() < m->slow.until_ns ? m->slow : (struct master_ufs_slow){};
     ret->expired = m && clock_ns() < m->expired.until_ns ? m->expired.many : 0;
     pthread_mutex_unlock(&u->lock);
     return stale_responses;

@@ -72,7 +72,7 @@ enum ack_mode master_ack_mode(const struct meta_request *q, enum ack_mode cluste
     return attachments ? strictest : min(strictest, cluster);
 }
 
-/* ---- notes ----------------------------------------------------------------------------------------------------------- */
+/* ---- notes ------------------------------------------------------------------------------------------------------ */
 
 struct note {
     uint64_t session, sequence, inode; /* inode: the request's inode, or the directory that has the name */
@@ -154,14 +154,14 @@ void master_ack_lost(struct master_ack_book *b, struct buf *notes)
     notes->n = 0;
 }
 
-/* ---- unknown outcomes -------------------------------------------------------------------------------------------- */
+/* ---- unknown outcomes ------------------------------------------------------------------------------------------- */
 
 void master_ack_fini(struct master_ack_book *b)
 {
     for (uint32_t i = 0; i < b->count; i++)
         buf_fini(&b->pending[i].notes);
     free(b->pending);
-    *b = (struct master_ack_book){0};
+    *b = (struct master_ack_book){};
 }
 
 void master_ack_unknown(struct master_ack_book *b, struct buf *notes, uint64_t term, uint32_t crc, uint32_t n)
@@ -181,7 +181,7 @@ void master_ack_unknown(struct master_ack_book *b, struct buf *notes, uint64_t t
         return;
     }
     b->pending[b->count++] = (struct master_ack_batch){.term = term, .crc = crc, .n = n, .notes = *notes};
-    *notes = (struct buf){0};
+    *notes = (struct buf){};
 }
 
 void master_ack_seen(struct master_ack_book *b, uint64_t term, uint32_t crc, uint32_t n)

@@ -50,7 +50,7 @@ static struct clock_group clock_group_of(struct clock_reading *readings, size_t 
  * set, and then most of them decide. */
 void master_clock_vote(struct master_clock *c, struct clock_reading *readings, size_t count)
 {
-    struct clock_group best = {0};
+    struct clock_group best = {};
     size_t votes = 0;
     qsort(readings, count, sizeof(*readings), by_offset);
     for (size_t first = 0, end; first < count; first = end) {

@@ -29,7 +29,7 @@ static int base_error(int r)
 
 static int base_get(void *context, enum meta_family family, struct text key, bool memory, struct buf *value)
 {
-    struct master_value v = {0};
+    struct master_value v = {};
     int r = memory ? master_store_try(context, family, key, &v) : master_store_get(context, family, key, &v);
     if (r == 0)
         r = buf_append(value, v.text.p, v.text.n);
@@ -181,7 +181,7 @@ void master_core_fini(struct master_core *c)
 
 int master_core_read(struct master_core *c, struct meta_request *q, uint16_t type, const void *message)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     meta_request_reset(q);
     int r = wire_encode(message_desc(type), message, &body);
     if (r == 0)

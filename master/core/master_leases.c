@@ -104,7 +104,7 @@ static struct lease_line *take_due(struct lease_post *p, struct msg_notices *m, 
         found = h->line;
         *queue = h->queue;
         *m = (struct msg_notices){.holder = h->number, .notices = wire_list_of(queue, h->queued)};
-        h->queue = (struct buf){0};
+        h->queue = (struct buf){};
         h->queued = 0;
     }
     pthread_mutex_unlock(&p->leases->lock);

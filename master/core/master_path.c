@@ -44,7 +44,7 @@ int master_path_find(struct master_core *c, struct meta_request *q, uint64_t ino
 {
     char path[MASTER_PATH_SIZE], name[META_NAME_MAX + 1], *p = path + sizeof(path) - 1;
     *p = '\0';
-    for (struct rec_fsck_inode i = {0}; inode != META_ROOT; inode = i.parent) {
+    for (struct rec_fsck_inode i = {}; inode != META_ROOT; inode = i.parent) {
         int r = master_path_inode(c, q, inode, &i);
         if (r < 0 || (r = i.nlink ? find_name(c, q, &i, stopping, name) : -ENOENT) < 0)
             return r;

@@ -96,5 +96,5 @@ static inline void master_chain_append(struct master_chain *dst, struct master_c
         dst->first = src->first;
     dst->last = src->last;
     dst->n += src->n;
-    *src = (struct master_chain){0};
+    *src = (struct master_chain){};
 }

@@ -132,7 +132,7 @@ static void forget(struct master_sessions *s, struct slot *at)
             hole = i;
         }
     }
-    s->slots[hole] = (struct slot){0};
+    s->slots[hole] = (struct slot){};
     s->count--;
 }
 

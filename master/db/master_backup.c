@@ -78,10 +78,10 @@ static int visit_table(struct master_store *s, const uint8_t *key,
 
 int master_backup_describe(const char *dir, json_t **ret)
 {
-    struct manifest m cleanup(manifest_fini) = {0};
+    struct manifest m cleanup(manifest_fini) = {};
     struct master_store *s cleanup(master_store_free_p) = NULL;
     uint8_t attachments[META_KEY_MAX], records[META_KEY_MAX];
-    struct meta_state state = {0};
+    struct meta_state state = {};
     int r = manifest_read(dir, &m) ?: master_store_open_to_read(dir, m.cluster, &s, &state);
     if (r < 0)
         return r;
@@ -135,7 +135,7 @@ static int filler_put(struct filler *f, struct text name, const struct buf *cont
  * record lets cv node remove succeed once. */
 static int note_former(struct filler *f, const struct meta_worker_row *row)
 {
-    struct buf content cleanup(buf_fini) = {0};
+    struct buf content cleanup(buf_fini) = {};
     uint8_t name[WORKER_KEY_BYTES];
     const struct rec_worker w = {.worker = row->worker, .address = row->address, .host = row->host};
     return rec_worker_encode(&w, &content)
@@ -176,7 +176,7 @@ static bool is_saved(const struct meta_inode *i)
 /* Returns whether the bytes of this extent row are only on workers. Damaged rows are left to cv fsck. */
 static bool is_lost(struct master_store *s, struct text id, struct text value, bool removed)
 {
-    struct master_value stored cleanup(master_value_release) = {{0}};
+    struct master_value stored cleanup(master_value_release) = {};
     struct meta_extent e;
     struct meta_inode i;
     return meta_extent_decode(value, &e) == 0 && e.valid_length &&
@@ -187,7 +187,7 @@ static bool is_lost(struct master_store *s, struct text id, struct text value, b
 
 static int note_lost(struct filler *f, struct text id, uint32_t block, bool removed)
 {
-    struct buf content cleanup(buf_fini) = {0};
+    struct buf content cleanup(buf_fini) = {};
     return rec_lost_file_encode(&(struct rec_lost_file){.block = block, .removed = removed}, &content)
                ?: filler_put(f, id, &content);
 }
@@ -225,7 +225,7 @@ int master_backup_exclude(const char *path, struct uuid cluster, bool is_copy, c
     char holder[HOLDER_TEXT_SIZE], mode = (char)e->access;
     if (!*e->keys && !e->access && !is_copy)
         return 0;
-    struct meta_state state = {0};
+    struct meta_state state = {};
     int r = master_store_peek(path, cluster, &state);
     if (r == 0)
         r = master_store_open(&(struct master_store_options){path, CACHE_BYTES}, cluster, &s) ?: master_batch_new(&b);

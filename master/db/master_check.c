@@ -33,7 +33,7 @@ int master_check(const char *path, uint64_t *ret_rows)
 {
     struct master_dir dir cleanup(master_dir_close) = MASTER_DIR_NONE;
     struct master_store *s cleanup(master_store_free_p) = NULL;
-    struct meta_state state = {0};
+    struct meta_state state = {};
     uint64_t rows = 0;
     int r = master_dir_open(path, &dir) ?: master_store_open_to_read(dir.rows, dir.cluster, &s, &state);
     if (r == 0 && state.feature_level > META_FEATURE_LEVEL)

@@ -290,7 +290,7 @@ void master_dir_close(struct master_dir *d)
     *d = MASTER_DIR_NONE;
 }
 
-/* ---- binding to the journal -------------------------------------------------------------------------------------- */
+/* ---- binding to the journal ------------------------------------------------------------------------------------- */
 
 static int journal_write(int dir_fd, uint64_t journal)
 {
@@ -318,7 +318,7 @@ int master_dir_bind(const char *path, uint64_t journal, uint64_t applied)
     return applied ? -CV_WRONG_INCARNATION : journal_write(dir_fd, journal);
 }
 
-/* ---- rejoining --------------------------------------------------------------------------------------------------- */
+/* ---- rejoining -------------------------------------------------------------------------------------------------- */
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *ftw)
 {

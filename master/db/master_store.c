@@ -238,7 +238,7 @@ static int get_state(struct master_store *s, rocksdb_readoptions_t *how, struct 
 {
     uint8_t key[META_KEY_MAX], value[META_STATE_SIZE];
     struct text k = {(char *)key, meta_key_state(key)}, v = {(char *)value, sizeof(value)};
-    *ret = (struct meta_state){0};
+    *ret = (struct meta_state){};
     int r = get_row(s, how, k, value, sizeof(value));
     return r == 0 ? meta_state_decode(v, ret) : r == -ENOENT ? 0 : r;
 }
@@ -316,7 +316,7 @@ int master_store_open(const struct master_store_options *options, struct uuid cl
     return 0;
 }
 
-/* ---- snapshots --------------------------------------------------------------------------------------------------- */
+/* ---- snapshots -------------------------------------------------------------------------------------------------- */
 
 int master_store_open_to_read(const char *path, struct uuid cluster, struct master_store **ret,
                               struct meta_state *ret_state)
@@ -385,7 +385,7 @@ int master_store_refound(const char *path, struct uuid from, struct uuid to, uin
     master_batch_put(s, b, META_FAMILY_small, ROW(MASTER_ROW_CLUSTER), uuid_bytes(&to));
     for (uint8_t kind = 0; kind < GRANT_KINDS; kind++) {
         uint8_t key[META_KEY_MAX], value[16];
-        struct master_value old = {{0}};
+        struct master_value old = {};
         struct text k = {(char *)key, meta_key_grant(kind, key)};
         r = master_store_get(s, META_FAMILY_small, k, &old);
         if (r == -ENOENT)
@@ -420,7 +420,7 @@ void master_value_release(struct master_value *v)
 {
     if (v->pin)
         rocksdb_pinnableslice_destroy(v->pin);
-    *v = (struct master_value){0};
+    *v = (struct master_value){};
 }
 
 static int get_value(struct master_store *s, rocksdb_readoptions_t *how, enum meta_family family, struct text key,
@@ -441,7 +441,7 @@ static int get_value(struct master_store *s, rocksdb_readoptions_t *how, enum me
 
 int master_store_try(struct master_store *s, enum meta_family family, struct text key, struct master_value *ret)
 {
-    struct master_value v = {0};
+    struct master_value v = {};
     int r = get_value(s, s->read_cached, family, key, &v);
     if (r < 0)
         return r;

@@ -26,7 +26,7 @@ static void end_merging(struct master_history *h, struct history_source *s)
     if (s->merged.n && rec_history_entry_decode(s->merged.p, s->merged.n, &e) == 0)
         history_pages_add(h, s->stream, &e);
     buf_fini(&s->merged);
-    s->merged = (struct buf){0};
+    s->merged = (struct buf){};
 }
 
 /* Finds or adds the rate limit of the entry's source, which its user, role, host and key identify. Renames count
@@ -71,7 +71,7 @@ static void merge_removal(struct rec_history_entry *e, const struct rec_history_
 
 static void merge(struct history_source *s, struct rec_history_entry e, uint64_t now_ns)
 {
-    struct buf merged = {0};
+    struct buf merged = {};
     struct rec_history_entry before;
     if (!s->merged.n || rec_history_entry_decode(s->merged.p, s->merged.n, &before) < 0)
         s->began_ns = now_ns;

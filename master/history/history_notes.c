@@ -121,7 +121,7 @@ static void on_removal(void *arg, const struct meta_request *q, const struct met
 {
     struct master_history *h = arg;
     struct history_notes *n = &h->notes;
-    struct meta_session_row session = {0};
+    struct meta_session_row session = {};
     if (!h->options->history_ms)
         return;
     const uint64_t count = 1 + (r->kind == META_REMOVED && r->directory ? take_over(h, &q->caller, r->directory) : 0);
@@ -210,7 +210,7 @@ static void find_in_memory(struct master_history *h, uint64_t inode, struct path
     p->inode = inode;
     p->unknown = p->n = 0;
     for (uint64_t parent; inode && inode != META_ROOT; inode = parent) {
-        struct text name = {0};
+        struct text name = {};
         parent = find_name(h, inode, &name);
         if (!name.n && !p->unknown) {
             p->unknown = inode;
@@ -316,7 +316,7 @@ static bool take_one(struct master_history *h, struct note_buffers *t)
 
 void history_notes_take(struct master_history *h)
 {
-    struct note_buffers t = {0};
+    struct note_buffers t = {};
     for (uint64_t i = 0; i < bound(history_notes) && take_one(h, &t); i++)
         ;
     buf_fini(&t.path);
@@ -348,11 +348,11 @@ static bool visit_worker(void *arg, const struct meta_worker_row *row)
 void history_add_slow(struct master_history *h, struct rec_history_entry e)
 {
     const struct meta *m = h->core->meta;
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     struct worker_search worker = {e.worker_id};
     struct meta_attachment_row attachment;
     struct meta_inode i;
-    struct path path = {0};
+    struct path path = {};
     char store[512] = "";
     master_core_read_lock(h->core);
     find_in_memory(h, e.inode, &path);

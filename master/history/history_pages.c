@@ -34,7 +34,7 @@ static void on_changed(void *arg, int error, uint64_t revision)
 static void save(struct master_history *h, enum history_stream stream)
 {
     struct history_page *p = &h->pages[stream];
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     uint8_t key[KEY_BYTES] = {(uint8_t)stream};
     const struct rec_history_page page = {HISTORY_FORMAT, wire_list_of(&p->entries, p->count)};
     if (!p->is_unsaved || !h->options->history_ms || h->core->refuses_new || rec_history_page_encode(&page, &value) < 0)
@@ -73,11 +73,11 @@ static void trim(struct master_history *h, uint64_t steady_ns)
     const struct meta *m = h->core->meta;
     const struct meta_clock clock = master_clock_state(&h->core->clock, clock_ns());
     const uint64_t keep_ns = h->options->history_ms * NS_PER_MS;
-    uint64_t bytes[HISTORY_STREAMS + 1] = {0};
+    uint64_t bytes[HISTORY_STREAMS + 1] = {};
     master_core_read_lock(h->core);
-    for (struct rec_record r = {0}; meta_record_next(m, RECORD_HISTORY, r.key, &r);)
+    for (struct rec_record r = {}; meta_record_next(m, RECORD_HISTORY, r.key, &r);)
         bytes[stream_of(&r)] += r.value.n + PAGE_CHARGE;
-    for (struct rec_record r = {0}; meta_record_next(m, RECORD_HISTORY, r.key, &r);) {
+    for (struct rec_record r = {}; meta_record_next(m, RECORD_HISTORY, r.key, &r);) {
         const enum history_stream stream = stream_of(&r);
         const bool fits = stream == HISTORY_STREAMS || bytes[stream] <= bound(history_bytes) / 8 * eighths[stream];
         const uint64_t doubt_ns = keep_ns && r.revision <= clock.before_ns ? max(clock.doubt_ns, clock.ahead_ns) : 0;
@@ -126,9 +126,9 @@ int history_pages_read(struct master_history *h, const struct msg_slow_log *m, s
     uint64_t left = 0;
     int error = count ? buf_append(texts, newest->entries.p, newest->entries.n) : 0;
     master_core_read_lock(h->core);
-    for (struct rec_record r = {0}; meta_record_next(h->core->meta, RECORD_HISTORY, r.key, &r);)
+    for (struct rec_record r = {}; meta_record_next(h->core->meta, RECORD_HISTORY, r.key, &r);)
         left += matches_query(h, m, &r) ? r.value.n : 0;
-    for (struct rec_record r = {0}; !error && meta_record_next(h->core->meta, RECORD_HISTORY, r.key, &r);) {
+    for (struct rec_record r = {}; !error && meta_record_next(h->core->meta, RECORD_HISTORY, r.key, &r);) {
         if (!matches_query(h, m, &r))
             continue;
         if (left > RESPONSE_BYTES) {

@@ -43,11 +43,11 @@ static void forget(struct master_history *h)
 {
     for (struct history_page *p = h->pages; p < h->pages + HISTORY_STREAMS; p++) {
         buf_fini(&p->entries);
-        *p = (struct history_page){0};
+        *p = (struct history_page){};
     }
     for (struct history_source *s = h->sources; s < h->sources + HISTORY_SOURCES; s++) {
         buf_fini(&s->merged);
-        *s = (struct history_source){0};
+        *s = (struct history_source){};
     }
 }
 

@@ -92,7 +92,7 @@ void master_import_done(struct master_import_batch *b, int error)
     import_batch_free(b);
 }
 
-/* ---- admitting requests ------------------------------------------------------------------------------------------ */
+/* ---- admitting requests ----------------------------------------------------------------------------------------- */
 
 static bool is_over(const struct master_import_wait *w, uint64_t now, int *ret)
 {
@@ -529,7 +529,7 @@ static void tick_fired(struct loop_timer *timer)
         loop_timer_start(m->loop, &m->tick, now + TICK_NS);
 }
 
-/* ---- stopping ------------------------------------------------------------------------------------------------------------------- */
+/* ---- stopping --------------------------------------------------------------------------------------------------- */
 
 static int stop_on_loop(void *arg)
 {

@@ -30,7 +30,7 @@ static bool leads(const struct master_import_core *c)
     return atomic_load_explicit(&c->core->leading, memory_order_acquire) != 0;
 }
 
-/* ---- batches ------------------------------------------------------------------------------------------------------------ */
+/* ---- batches ---------------------------------------------------------------------------------------------------- */
 
 /* One import of a batch of names, or one removal of unlisted names, in progress: prepare --> (rows from disk) -->
  * applier --> done. It is prepared again if its rows were evicted. A removal repeats these stages for each page of
@@ -128,7 +128,7 @@ static void push_prepared(struct loop_job *job)
 {
     struct master_import_core *c = container_of(job, struct master_import_core, push);
     struct master_chain all = c->prepared;
-    c->prepared = (struct master_chain){0};
+    c->prepared = (struct master_chain){};
     const int r = master_applier_push(c->applier, &all);
     for (struct master_request *q = all.first, *next; r < 0 && q; q = next) {
         next = q->next;
@@ -279,7 +279,7 @@ static void core_import(void *arg, struct master_import_batch *b)
 static void core_mark(void *arg, const struct rec_bookmark *b)
 {
     struct master_import_core *c = arg;
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     const char slot = (char)b->directory;
     if (!b->names)
         master_records_delete(&c->records, &(struct msg_record_delete){.kind = RECORD_BOOKMARK, .key = {&slot, 1}},
@@ -305,7 +305,7 @@ static bool core_recall(void *arg, uint64_t directory, struct rec_bookmark *ret,
     return found;
 }
 
-/* ---- places --------------------------------------------------------------------------------------------------------------- */
+/* ---- places ----------------------------------------------------------------------------------------------------- */
 
 /* A query for a directory's attachment and key prefix. It uses MSG origin, as a worker does for a file. */
 struct placing {
@@ -421,7 +421,7 @@ static struct rec_freeze core_freeze(void *arg, uint32_t attachment)
 {
     struct master_import_core *c = arg;
     struct meta_attachment_row row;
-    struct rec_freeze f = {0};
+    struct rec_freeze f = {};
     master_core_read_lock(c->core);
     if (meta_attachment_find(c->core->meta, attachment, &row))
         f = meta_freeze_of(&row);
@@ -430,7 +430,7 @@ static struct rec_freeze core_freeze(void *arg, uint32_t attachment)
     return f;
 }
 
-/* ---- lifetime ---------------------------------------------------------------------------------------------------- */
+/* ---- lifetime --------------------------------------------------------------------------------------------------- */
 
 int master_import_core_new(struct master_core *core, struct master_applier *applier, struct loop *loop,
                            struct master_import_core **ret)

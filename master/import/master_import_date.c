@@ -166,7 +166,7 @@ static int skip_after(struct search *s, struct text key)
 static void read_recursive(struct search *s, const struct flat_page *p)
 {
     struct dated_directory *result = s->result;
-    struct ufs_entry e = {0};
+    struct ufs_entry e = {};
     int r = 0;
     size_t i = flat_page_seek(p, s->wanted.prefix);
     result->requested_ns = min(result->requested_ns, p->requested_ns);
@@ -276,7 +276,7 @@ static void on_page(struct ufs_op *op)
         s->is_done = true;
         s->result->has_failed = op->result < 0 && op->result != -ENOENT && !is_refused;
         if (op->result == -ENOENT)
-            note_all_names(s->result, (struct directory_date){0});
+            note_all_names(s->result, (struct directory_date){});
         g->failures += s->result->has_failed;
     }
     s->page = flat_page_free(s->page);
@@ -429,7 +429,7 @@ static void take_shared_page(struct dating *g, struct flat_page *p)
     while (g->shared_from + 1 < g->count && text_compare(g->searches[g->shared_from + 1].wanted.prefix, last) <= 0)
         g->shared_from++;
     for (struct search *s = g->searches; s < g->searches + g->count; s++) {
-        s->scanned = s->older = (struct directory_date){0};
+        s->scanned = s->older = (struct directory_date){};
         s->name.n = s->after.n = 0;
     }
     /* A walk needs a while to get through many directories. */

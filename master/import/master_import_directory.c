@@ -13,7 +13,7 @@
 #include "master/import/master_import_internal.h"
 #include "ufs/ufs_write.h"
 
-/* ---- waiting requests -------------------------------------------------------------------------------------------- */
+/* ---- waiting requests ------------------------------------------------------------------------------------------- */
 
 void import_wait_end(struct master_import_wait *w, int result)
 {
@@ -145,7 +145,7 @@ int import_set_prefix(struct import_directory *d, struct text prefix)
 struct rec_freeze import_freeze_of(const struct import_directory *d)
 {
     const struct master_import_sink *sink = &d->import->sink;
-    return sink->freeze ? sink->freeze(sink->arg, d->attachment) : (struct rec_freeze){0};
+    return sink->freeze ? sink->freeze(sink->arg, d->attachment) : (struct rec_freeze){};
 }
 
 uint64_t import_as_of_ns(const struct import_directory *d)
@@ -291,7 +291,7 @@ int import_batch_add(struct master_import_batch *b, struct text name, struct tex
 
 int import_batch_add_gone(struct master_import_batch *b, struct text name)
 {
-    int r = import_batch_add(b, name, name, &(struct ufs_entry){0});
+    int r = import_batch_add(b, name, name, &(struct ufs_entry){});
     if (r == 0)
         b->names[b->count - 1].gone = true;
     return r;

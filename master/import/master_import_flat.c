@@ -182,7 +182,7 @@ static struct ufs_entry directory_of(const struct flat_page *p, struct ufs_entry
     first.type = UFS_DIRECTORY;
     first.identity.mtime_ns = 0;
     if (first.identity.size)
-        first.identity = (struct ufs_identity){0};
+        first.identity = (struct ufs_identity){};
     return first;
 }
 
@@ -209,7 +209,7 @@ int flat_page_list(const struct flat_page *p, struct text prefix, struct ufs_op 
 
 void import_flat_init(struct import_flat *f)
 {
-    *f = (struct import_flat){0};
+    *f = (struct import_flat){};
     list_init(&f->pages);
 }
 

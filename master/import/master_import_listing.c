@@ -94,8 +94,8 @@ static void note_listed(struct listing *l)
 {
     const struct import_directory *d = l->of;
     const struct wire_list names = wire_list_of(&l->left_out.list, l->left_out.named);
-    struct text key = import_prefix_of(d), name = {0};
-    struct buf path cleanup(buf_fini) = {0};
+    struct text key = import_prefix_of(d), name = {};
+    struct buf path cleanup(buf_fini) = {};
     key.n -= key.n > 0; /* drop the final '/' */
     if (key.n && ufs_key_to_path(key, false, &path) < 0)
         return;
@@ -296,13 +296,13 @@ static void listing_start_over(struct listing *l)
     import_bookmark_save(l, true);
     drop_names(l);
     meta_changes_fini(&l->left_out);
-    l->left_out = (struct meta_changes){0};
+    l->left_out = (struct meta_changes){};
     if (l->of->compare_only) { /* the new listing will find the same changes again */
         meta_changes_fini(&l->changes);
-        l->changes = (struct meta_changes){0};
+        l->changes = (struct meta_changes){};
     }
     l->cursor.last.n = l->cursor.token.n = l->after.n = l->children.n = l->child_count = 0;
-    l->date = (struct directory_date){0};
+    l->date = (struct directory_date){};
     l->mark_key.n = l->names_before = l->mark_names = 0;
     l->requested_ns = clock_ns();
     l->more = true;

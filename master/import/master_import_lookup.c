@@ -69,7 +69,7 @@ void import_lookup_imported(struct import_lookup *k, int error)
 
 static int lookup_add(struct master_import_batch *b, struct text component, bool beside, const struct ufs_entry *e)
 {
-    struct buf name = {0};
+    struct buf name = {};
     int r = import_name_of(component, beside, &name);
     if (r == 0)
         r = import_batch_add(b, (struct text){(const char *)name.p, (uint32_t)name.n}, component, e);
@@ -164,7 +164,7 @@ static int lookup_directory(struct import_lookup *k)
         r = master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
     if (r < 0)
         return r;
-    ufs_list(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, (struct text){0}, 1, false,
+    ufs_list(u, &k->op, (struct text){(const char *)k->key.p, (uint32_t)k->key.n}, (struct text){}, 1, false,
              lookup_any, lookup_listed);
     k->key.n--; /* the request has made its own copy of the key */
     return 0;
@@ -280,7 +280,7 @@ static bool preview_decides(struct import_lookup *k, struct text as_prefix, uint
         return false;
     flat_page_note_lookup(p);
     const bool object = flat_page_find(p, import_text(&k->key), &found),
-               directory = flat_page_find(p, as_prefix, &(struct ufs_entry){0});
+               directory = flat_page_find(p, as_prefix, &(struct ufs_entry){});
     k->alone |= object && !directory;
     if ((!object && !directory) || !import_is_plain(k->of) || import_marked_folder(k->of, name_of(k), &found).n)
         return false;
@@ -346,7 +346,7 @@ static void lookup_marker_statted(struct ufs_op *op)
 /* Checks for Hadoop's marker of an empty directory, before the directory is removed from the namespace. */
 static int lookup_marker(struct import_lookup *k)
 {
-    struct buf key cleanup(buf_fini) = {0};
+    struct buf key cleanup(buf_fini) = {};
     struct ufs *u;
     int r = buf_printf(&key, TEXT_FMT IMPORT_FOLDER_SUFFIX, TEXT_ARG(import_text(&k->key)));
     r = r ?: master_ufs_of(k->of->import->ufs, k->of->attachment, &u);
@@ -386,7 +386,7 @@ static void object_listed(struct ufs_op *op)
     struct import_lookup *k = container_of(op, struct import_lookup, op);
     const bool is_absent = !op->more || ufs_abilities(op->ufs) & UFS_LISTS_SORTED || k->below.result == 0;
     op->entry = k->found;
-    op->entry.key = (struct text){0};
+    op->entry.key = (struct text){};
     if (op->result == -EOPNOTSUPP || (op->result == 0 && !k->found.type))
         op->result = op->result == 0 && is_absent ? -ENOENT : -EACCES;
     lookup_on_response(k);
@@ -492,7 +492,7 @@ static bool page_denies_directory(const struct import_lookup *k, const struct ma
 
 static int lookup_send(struct import_lookup *k, const struct master_import_wait *w, bool by_preview)
 {
-    struct buf as_prefix cleanup(buf_fini) = {0};
+    struct buf as_prefix cleanup(buf_fini) = {};
     struct import_directory *d = k->of;
     struct ufs *u = NULL;
     int r = lookup_key(k);

@@ -39,7 +39,7 @@ int import_name_of(struct text component, bool beside, struct buf *name)
 
 static int emit_name(struct text component, bool beside, const struct ufs_entry *e, const struct import_names_out *out)
 {
-    struct buf name = {0};
+    struct buf name = {};
     int r = (e->type == UFS_SYMLINK && !e->target.n) || e->type == UFS_OTHER ? -ENOTSUP
                                                                              : import_name_of(component, beside, &name);
     if (r == 0)

@@ -328,7 +328,7 @@ static enum import_action choose(struct import_facts *f, const struct master_imp
 
 struct import_plan import_plan(struct import_facts f, const struct master_import_wait *w)
 {
-    struct import_plan p = {0};
+    struct import_plan p = {};
     p.action = w->only_name ? PLAN_LOOKUP : choose(&f, w, &p);
     p.account = f.account;
     p.page_price = page_price_of(&f);

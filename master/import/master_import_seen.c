@@ -12,7 +12,7 @@
 void import_seen_fini(struct import_seen *s)
 {
     free(s->slots);
-    *s = (struct import_seen){0};
+    *s = (struct import_seen){};
 }
 
 static uint64_t hash_of(struct text name)

@@ -100,7 +100,7 @@ static bool begins_before(const struct renewal *t, struct text prefix)
 static int level_open(struct renewal *t, struct text prefix)
 {
     const struct master_import_sink *sink = &t->import->sink;
-    struct buf path cleanup(buf_fini) = {0};
+    struct buf path cleanup(buf_fini) = {};
     struct level *v = calloc(1, sizeof(*v));
     bool listed = false;
     if (!v)

@@ -236,7 +236,7 @@ unsigned import_walk_next(const struct import_directory *d, uint64_t oldest_ns,
     if (most < AHEAD_MIN || w->at.number <= w->imported || needs_heads(m, w) || m->given_count > IMPORT_AHEAD_MAX ||
         !m->sink.unlisted || master_ufs_is_writable(m->ufs, d->attachment))
         return 0;
-    struct buf name cleanup(buf_fini) = {0};
+    struct buf name cleanup(buf_fini) = {};
     unsigned count = 0;
     oldest_ns = max(oldest_ns, import_flat_oldest_ns(m, d->attachment));
     for (struct walk_place p = w->at; p.number < w->at.number + most && child_at(w, p.offset).n;) {
@@ -282,5 +282,5 @@ void import_walk_listed(struct listing *l)
     *w = (struct import_walk){
         .attachment = d->attachment, .inode = d->inode, .children = l->children, .used_ns = clock_ns()};
     w->in_flat_tree = l->in_flat_tree;
-    l->children = (struct buf){0};
+    l->children = (struct buf){};
 }

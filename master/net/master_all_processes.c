@@ -60,9 +60,9 @@ static bool add_mount(void *arg, uint64_t session, const struct meta_session_row
 
 static int add_workers(struct process_scan *c, struct master_workers *workers)
 {
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     struct msg_workers_response map;
-    int r = master_workers_map(workers, &(struct msg_workers){0}, clock_ns(), &map, &texts);
+    int r = master_workers_map(workers, &(struct msg_workers){}, clock_ns(), &map, &texts);
     if (r < 0)
         return r;
     rec_for_each (worker, w, &map.workers) {
@@ -76,7 +76,7 @@ static int add_workers(struct process_scan *c, struct master_workers *workers)
 
 int master_list_all_processes(struct master_net *n, uint32_t skip, struct buf *texts, struct msg_roster_response *ret)
 {
-    struct buf copy cleanup(buf_fini) = {0};
+    struct buf copy cleanup(buf_fini) = {};
     struct wire_list process_list;
     int r = master_process_list_processes(n->o->process_list, 0, clock_ns(), &copy, &process_list);
     uint64_t *present cleanup(freep) = r < 0 ? NULL : calloc(process_list.count + 1ul, sizeof(*present));

@@ -153,7 +153,7 @@ static int append_subtree_path(struct master_core *core, struct text id, struct 
     struct rec_key key;
     int r = 0;
     master_core_read_lock(core);
-    for (struct rec_record k = {0}; meta_record_next(core->meta, RECORD_KEY, k.key, &k);)
+    for (struct rec_record k = {}; meta_record_next(core->meta, RECORD_KEY, k.key, &k);)
         if (rec_key_decode(k.value.p, k.value.n, &key) == 0 && key.subtree &&
             auth_id_holder(key.id) == auth_id_holder(id)) {
             r = buf_append(texts, key.path.p, key.path.n);
@@ -222,7 +222,7 @@ static bool is_unencrypted(const struct encryption *s, const struct rec_attachme
 
 static int add_param(struct encryption *s, struct rec_attachment_param p)
 {
-    struct buf clear cleanup(auth_buf_wipe) = {0}, encrypted cleanup(buf_fini) = {0};
+    struct buf clear cleanup(auth_buf_wipe) = {}, encrypted cleanup(buf_fini) = {};
     int r = 0;
     /* Decrypt a secret that an earlier cluster key has encrypted, to encrypt it again with the current one. */
     if (is_unencrypted(s, &p) && auth_encrypted_issuer(p.value).n) {

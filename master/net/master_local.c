@@ -66,7 +66,7 @@ static int hide_problems(struct local_request *o, bool subtree, struct wire_list
     struct buf all = o->texts; /* the response's nodes point into this buffer */
     uint32_t count = 0;
     int r = 0;
-    o->texts = (struct buf){0};
+    o->texts = (struct buf){};
     rec_for_each (node_info, n, nodes)
         if (r == 0 && !(subtree && (text_equal(n.role, TEXT("problem")) || text_equal(n.role, TEXT("bucket"))))) {
             hide_path(&n, subject, sizeof(subject));

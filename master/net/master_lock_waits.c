@@ -44,7 +44,7 @@ static void park(struct lock_poll *q)
 static void check_woken(struct lock_poll *q, bool may_park)
 {
     struct master_net *n = q->net;
-    struct buf waiter_ids cleanup(buf_fini) = {0};
+    struct buf waiter_ids cleanup(buf_fini) = {};
     struct msg_locks_wait_response a = {.seen = q->message.seen};
     master_core_read_lock(n->core);
     bool own = meta_session_is_of(n->core->meta, q->message.session, master_peer_rights(rpc_peer_user(q->rpc->peer)));

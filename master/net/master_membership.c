@@ -87,7 +87,7 @@ static void keep_slow(struct master_net *n, const struct msg_check_in *m)
 
 static int check_in(struct master_net *n, struct rpc_request *rpc)
 {
-    struct buf settings cleanup(buf_fini) = {0};
+    struct buf settings cleanup(buf_fini) = {};
     struct msg_check_in m;
     struct msg_check_in_response a = {.next_ms = master_process_list_interval_ms(n->o->process_list),
                                       .access = (uint8_t)master_keys_mode(n)};
@@ -115,7 +115,7 @@ static int check_in(struct master_net *n, struct rpc_request *rpc)
 
 static int serve_process_list(struct master_net *n, struct rpc_request *rpc)
 {
-    struct buf settings cleanup(buf_fini) = {0}, page cleanup(buf_fini) = {0};
+    struct buf settings cleanup(buf_fini) = {}, page cleanup(buf_fini) = {};
     uint64_t complete_ns =
         n->core->led_since_ns + (master_process_list_interval_ms(n->o->process_list) + SEARCH_MS) * NS_PER_MS;
     struct msg_roster m;
@@ -153,7 +153,7 @@ static bool add_if_meant(void *arg, uint64_t session, const struct meta_session_
 
 static int clients(struct master_net *n, struct rpc_request *rpc)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     struct msg_clients m;
     int r = msg_clients_decode(rpc->body, rpc->header.body_len, &m) ?: check_administrator(rpc, m.head.uid);
     if (r < 0)

@@ -50,7 +50,7 @@
 #define AGAIN_MIN_NS (NS_PER_MS / 2)
 #define AGAIN_MAX_NS (100 * NS_PER_MS)
 
-/* ---- back from the apply thread ----------------------------------------------------------------------------------------- */
+/* ---- back from the apply thread --------------------------------------------------------------------------------- */
 
 static void take_back(struct loop_job *job)
 {
@@ -328,7 +328,7 @@ static void run_group(struct master_net *n, struct master_chain *to_applier)
 static void on_iteration_end(struct loop_hook *hook)
 {
     struct master_net *n = container_of(hook, struct master_net, iteration_hook);
-    struct master_chain to_applier = {0};
+    struct master_chain to_applier = {};
     while (!list_empty(&n->arrived))
         run_group(n, &to_applier);
     int r = master_applier_push(n->applier, &to_applier);
@@ -339,7 +339,7 @@ static void on_iteration_end(struct loop_hook *hook)
         net_release_waiting(n, clock_ns());
 }
 
-/* ---- from the network --------------------------------------------------------------------------------------------- */
+/* ---- from the network ------------------------------------------------------------------------------------------- */
 
 /* Returns whether only an administrator's key may send the request. A writer may retry and flush its files, but not
  * pause or resume an attachment's write-back. */
@@ -479,7 +479,7 @@ static int on_hello(struct rpc_peer *peer, const struct msg_hello *hello, struct
 {
     struct master_net *n = user;
     struct master_peer *p;
-    struct buf id_map cleanup(buf_fini) = {0};
+    struct buf id_map cleanup(buf_fini) = {};
     int r = master_keys_id_map(n->core, rpc_peer_principal(peer), &id_map);
     if (r == 0)
         r = master_peer_new(n->o->peers, peer, hello, &id_map, &p);

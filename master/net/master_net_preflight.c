@@ -70,7 +70,7 @@ static int check_of_update(struct net_request *q)
     const struct msg_attachment_update *m = &q->base.meta.message.attachment_update;
     struct master_core *core = q->net->core;
     struct meta_attachment_row row;
-    struct buf texts = {0};
+    struct buf texts = {};
     struct wire_list params;
     int r = 0;
     if (m->freezes && m->freeze.state != FREEZE_LISTING)
@@ -85,7 +85,7 @@ static int check_of_update(struct net_request *q)
         if (r == 0)
             q->check->is_shared = row.mode == ATTACHMENT_CACHE;
         texts.n = 0;
-        if (r == 0 && (r = meta_params_merge(&row, &(struct wire_list){0}, &texts, &params)) == 0)
+        if (r == 0 && (r = meta_params_merge(&row, &(struct wire_list){}, &texts, &params)) == 0)
             master_params_guard_api(q->check, &params);
     }
     master_core_unlock(core);

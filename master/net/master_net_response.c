@@ -60,7 +60,7 @@ void net_request_drop(struct net_request *q)
     q->check = master_ufs_check_free(q->check);
     buf_fini(&q->encrypted);
     buf_fini(&q->id_map);
-    q->encrypted = q->id_map = (struct buf){0};
+    q->encrypted = q->id_map = (struct buf){};
     bool large = m->store.capacity + m->data.capacity + m->need_capacity * sizeof(*m->needs) > SPARE_BYTES;
     if (n->spare_count >= bound(master_net_requests) || large) {
         meta_request_fini(&q->base.meta);
@@ -77,7 +77,7 @@ void net_schedule(struct net_request *q)
     loop_at_iteration_end(q->net->loop, &q->net->iteration_hook);
 }
 
-/* ---- responding -------------------------------------------------------------------------------------------------- */
+/* ---- responding ------------------------------------------------------------------------------------------------- */
 
 void master_net_count(struct master_net *n, enum master_op op, uint64_t received_ns, int error, uint64_t now)
 {
@@ -187,7 +187,7 @@ static int grant_error(const struct net_request *q)
 /* Passes a finished read to the applier, which caches its fetched rows for later requests. */
 static bool cache_fetched_rows(struct net_request *q)
 {
-    struct master_chain one = {0};
+    struct master_chain one = {};
     q->base.install = true;
     COUNT(q->net, installs, 1);
     master_chain_add(&one, &q->base);
@@ -204,7 +204,7 @@ static void send_response(struct net_request *q, int error, uint64_t index)
     bool leased = barrier->last_key && !barrier->refused, provides = !error && (provision->number || provision->done);
     uint32_t body_n = (uint32_t)out->n;
     uint8_t mark[LEASE_MARK_SIZE];
-    lease_mark_encode(leased ? barrier->mark : (struct lease_mark){0}, mark);
+    lease_mark_encode(leased ? barrier->mark : (struct lease_mark){}, mark);
     if (!provides)
         return rpc_respond_body_data(q->rpc, error, index, out->p, body_n, mark, leased ? sizeof(mark) : 0);
     if (buf_append(out, mark, sizeof(mark)) < 0 || wire_encode(rec_provision_desc(), provision, out) < 0)
@@ -288,7 +288,7 @@ void net_respond(struct net_request *q, int error, uint64_t now)
     if (q->op == MASTER_OP_origin_changed && !error && reimport_origin(q))
         return;
     uint64_t index = atomic_load_explicit(&n->core->released_index, memory_order_relaxed);
-    struct buf texts = {0};
+    struct buf texts = {};
     n->out.n = 0;
     if (!error)
         error = complete_response(q, &texts);
@@ -343,7 +343,7 @@ static void on_origin_reimported(struct loop_job *job)
     struct net_request *q = container_of(container_of(job, struct master_import_wait, job), struct net_request, wait);
     hops_note(&q->hops, HOP_bucket, loop_now(q->net->loop));
     buf_fini(&q->name);
-    q->name = (struct buf){0};
+    q->name = (struct buf){};
     net_respond(q, q->wait.result == -ENOENT ? 0 : q->wait.result, clock_ns());
 }
 
@@ -376,7 +376,7 @@ static bool reimport_origin(struct net_request *q)
     return true;
 }
 
-/* ---- responses that wait for the holders of leases --------------------------------------------------------------- */
+/* ---- responses that wait for the holders of leases -------------------------------------------------------------- */
 
 static void respond_after_holders(struct net_request *q, uint64_t now)
 {
@@ -424,7 +424,7 @@ void net_calls_fired(struct loop_timer *timer)
     respond_to_settled(container_of(timer, struct master_net, calls_timer));
 }
 
-/* ---- responses that wait for a confirmed leadership or a safe batch ---------------------------------------------- */
+/* ---- responses that wait for a confirmed leadership or a safe batch --------------------------------------------- */
 
 static bool is_read(const struct net_request *q)
 {
@@ -546,7 +546,7 @@ bool net_anybody_waits(const struct master_net *n)
     return !list_empty(&n->uncertain) || !list_empty(&n->leader_waiters) || n->held_count;
 }
 
-/* ---- queries for the leader -------------------------------------------------------------------------------------- */
+/* ---- queries for the leader ------------------------------------------------------------------------------------- */
 
 void master_net_name_leader(struct master_net *n, const struct rpc_request *rpc, char address[MASTER_ADDRESS_SIZE],
                             struct msg_leader_response *ret)

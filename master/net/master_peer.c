@@ -111,7 +111,7 @@ int master_peer_new(struct master_peers *all, struct rpc_peer *p, const struct m
                                  .gid = who->gid,
                                  .group_count = count};
     peer->rights.id_map = (struct text){(const char *)id_map->p, (uint32_t)id_map->n};
-    *id_map = (struct buf){0};
+    *id_map = (struct buf){};
     snprintf(peer->host, sizeof(peer->host), TEXT_FMT, TEXT_ARG(hello->host));
     snprintf(peer->program, sizeof(peer->program), TEXT_FMT, TEXT_ARG(hello->program));
     snprintf(peer->address, sizeof(peer->address), "%s", rpc_conn_peer(rpc_peer_conn(p)));

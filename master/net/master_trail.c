@@ -23,7 +23,7 @@ static const char *const shown_texts[] = {"name",    "new_name",       "path", "
 static const char *const shown_numbers[] = {"inode", "parent", "new_parent", "level", "keep_ms", "ack_mode", NULL};
 static const char *const shown_ids[] = {"node", "worker", NULL};
 
-/* ---- describing a request ---------------------------------------------------------------------------------------- */
+/* ---- describing a request --------------------------------------------------------------------------------------- */
 
 struct described {
     struct rec_op_head head;
@@ -212,7 +212,7 @@ static void describe(const struct rpc_request *rpc, struct described *d)
 
 void master_trail_slow(const struct net_request *q, int error)
 {
-    struct described d cleanup(described_fini) = {0};
+    struct described d cleanup(described_fini) = {};
     const struct master_peer *peer = rpc_peer_user(q->rpc->peer);
     describe(q->rpc, &d);
     snprintf(d.subject.program, sizeof(d.subject.program), "%.*s", SLOW_PROGRAM_SIZE - 1, master_peer_program(peer));
@@ -221,7 +221,7 @@ void master_trail_slow(const struct net_request *q, int error)
     slow_log(master_op_names[q->op], error, &q->hops, &d.subject, "from=%s %s", master_peer_host(peer), about(&d));
 }
 
-/* ---- the audit log -------------------------------------------------------------------------------------------------- */
+/* ---- the audit log ---------------------------------------------------------------------------------------------- */
 
 static bool names_attachment(uint16_t type)
 {
@@ -371,8 +371,8 @@ void master_trail_audit(struct rpc_request *rpc, int error, const struct wire_de
     if (!refused && !is_change(rpc))
         return;
     char *attachment_path cleanup(freep) = names_attachment(rpc->header.type) ? rpc->user : NULL;
-    struct described d cleanup(described_fini) = {0};
-    struct buf line cleanup(buf_fini) = {0};
+    struct described d cleanup(described_fini) = {};
+    struct buf line cleanup(buf_fini) = {};
     error = error ? error : error_in(desc, response);
     const char *event = rpc->header.type == MSG_job_put ? rpc->user : NULL;
     if (error == -CV_NOT_LEADER || error == -CV_BUSY || (event && error == -CV_CONFLICT)) /* the client will retry */
@@ -414,7 +414,7 @@ static int write_refusal(const struct rec_process *by, const struct rec_refusal 
 
 void master_trail_refusals(struct master_net *n, const struct msg_check_in *m)
 {
-    struct buf line cleanup(buf_fini) = {0};
+    struct buf line cleanup(buf_fini) = {};
     rec_for_each (refusal, x, &m->refusals) {
         line.n = 0;
         if (write_refusal(&m->self, &x, &line) == 0)

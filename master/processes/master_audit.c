@@ -56,7 +56,7 @@ static int add_line(struct buf *lines, struct text members)
                       TEXT_ARG(members));
 }
 
-/* ---- writing ------------------------------------------------------------------------------------------------------- */
+/* ---- writing ---------------------------------------------------------------------------------------------------- */
 
 /* Ends the file's last line if it lacks a newline. A full disk or a power cut may have left half a line. */
 static int end_last_line(int fd)
@@ -94,7 +94,7 @@ static void flush(struct master_audit *a, enum audit_file file)
     char lost[128];
     pthread_mutex_lock(&a->lock);
     struct queue q = a->queues[file];
-    a->queues[file] = (struct queue){0};
+    a->queues[file] = (struct queue){};
     pthread_mutex_unlock(&a->lock);
     if (!q.count && !q.lost)
         return;
@@ -143,7 +143,7 @@ void master_audit_add(struct master_audit *a, enum audit_file file, struct text 
     pthread_mutex_unlock(&a->lock);
 }
 
-/* ---- reading ------------------------------------------------------------------------------------------------------- */
+/* ---- reading ---------------------------------------------------------------------------------------------------- */
 
 /* Prepends the end of a file to *tail, which grows towards `start`. */
 static int prepend(const char *path, char *start, struct text *tail)
@@ -187,7 +187,7 @@ int master_audit_tail(struct master_audit *a, enum audit_file file, uint32_t cou
     return r;
 }
 
-/* ---- lifetime ---------------------------------------------------------------------------------------------------- */
+/* ---- lifetime --------------------------------------------------------------------------------------------------- */
 
 int master_audit_start(const struct master_options *options, struct master_audit **ret)
 {

@@ -189,7 +189,7 @@ static void book_received(struct master_costs *c)
     struct meta_attachment_row row;
     pthread_mutex_lock(&c->received_lock);
     struct buf received cleanup(buf_fini) = c->received;
-    c->received = (struct buf){0};
+    c->received = (struct buf){};
     pthread_mutex_unlock(&c->received_lock);
     served_for_each (s, &received) {
         const bool has_store = c->term && meta_attachment_find(c->core->meta, s->attachment, &row) && row.uri.n;
@@ -268,7 +268,7 @@ static struct wire_list pack_served(const struct buf *all, struct buf *list)
 static void account_save(struct master_costs *c, const struct account *a)
 {
     uint8_t key[sizeof(uint32_t)], usage[USAGE_BYTES], previous[USAGE_BYTES];
-    struct buf value cleanup(buf_fini) = {0}, served cleanup(buf_fini) = {0}, before cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {}, served cleanup(buf_fini) = {}, before cleanup(buf_fini) = {};
     struct rec_record old;
     const struct rec_attachment_usage saved = {.created_ns = a->created_ns,
                                                .month = a->months.month,
@@ -298,7 +298,7 @@ static void save(struct master_costs *c)
         else
             account_free(a);
     }
-    for (struct rec_record r = {0}; c->term && meta_record_next(c->core->meta, RECORD_USAGE, r.key, &r);)
+    for (struct rec_record r = {}; c->term && meta_record_next(c->core->meta, RECORD_USAGE, r.key, &r);)
         if (r.key.n != sizeof(uint32_t) ||
             !meta_attachment_find(c->core->meta, get_le32((const uint8_t *)r.key.p), &row))
             master_records_delete(&c->records, &(struct msg_record_delete){.kind = RECORD_USAGE, .key = r.key}, NULL,
@@ -355,7 +355,7 @@ struct collected {
 
 static struct rec_served sum_of(const struct buf *all)
 {
-    struct rec_served sum = {0};
+    struct rec_served sum = {};
     served_for_each (s, all)
         store_served_add(&sum, s);
     return sum;
@@ -367,7 +367,7 @@ static void add_cost(void *arg, const struct master_cost *cost)
     uint8_t packed[USAGE_BYTES];
     const union store_usage *usage = to->previous ? &cost->previous : &cost->usage;
     const struct rec_served all = sum_of(&cost->served[to->previous]);
-    struct buf teams cleanup(buf_fini) = {0};
+    struct buf teams cleanup(buf_fini) = {};
     uint32_t count = 0;
     served_for_each (s, &cost->served[to->previous]) {
         const struct rec_savings team = store_savings(&cost->prices, usage, &all, s);

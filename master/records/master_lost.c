@@ -51,7 +51,7 @@ struct file {
     char path[MASTER_PATH_SIZE];
 };
 
-/* ---- records ------------------------------------------------------------------------------------------------------- */
+/* ---- records ---------------------------------------------------------------------------------------------------- */
 
 static struct text key_for(uint64_t inode, uint8_t key[sizeof(uint64_t)])
 {
@@ -90,7 +90,7 @@ static bool find_file(struct master_lost *l, uint64_t inode, struct file *ret)
 static void store(struct master_lost *l, const struct file *f)
 {
     uint8_t key[sizeof(uint64_t)];
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     if (rec_lost_file_encode(&(struct rec_lost_file){f->block, text_of(f->path), f->removed}, &value) < 0)
         return;
     const struct msg_record_put put = {.kind = RECORD_LOST,
@@ -107,7 +107,7 @@ static void forget(struct master_lost *l, const struct file *f)
     (void)master_records_delete(&l->records, &m, NULL, NULL);
 }
 
-/* ---- queries of the namespace; each response is valid until the next query --------------------------------------- */
+/* ---- queries of the namespace; each response is valid until the next query -------------------------------------- */
 
 static int query_core(struct master_lost *l, uint16_t type, const void *message)
 {
@@ -149,7 +149,7 @@ static bool is_path_current(struct master_lost *l, const struct file *f)
            l->request.response.walk.attr.inode == f->inode;
 }
 
-/* ---- the thread ---------------------------------------------------------------------------------------------------- */
+/* ---- the thread ------------------------------------------------------------------------------------------------- */
 
 /* Updates or deletes a record. `reported` means that *was already differs from the stored record. */
 static void recheck_record(struct master_lost *l, const struct file *was, bool reported)
@@ -227,7 +227,7 @@ static void *watch(void *arg)
     while (thread_sleep(&l->thread, clock_ns() + NS_PER_S)) {
         pthread_mutex_lock(&l->lock);
         struct buf inbox = l->inbox;
-        l->inbox = (struct buf){0};
+        l->inbox = (struct buf){};
         pthread_mutex_unlock(&l->lock);
         if (master_core_leads(l->core))
             tick(l, &inbox);
@@ -260,7 +260,7 @@ void master_lost_on_truncate(void *lost, uint64_t inode, uint64_t size)
     post(lost, &(struct lost_event){.size = size, .block.inode = inode});
 }
 
-/* ---- reporting --------------------------------------------------------------------------------------------------- */
+/* ---- reporting -------------------------------------------------------------------------------------------------- */
 
 static uint32_t add_problem(struct buf *list, const char *subject, const char *action)
 {
@@ -291,7 +291,7 @@ static uint32_t list_files(struct master_core *core, uint32_t most, struct buf *
     char subject[MASTER_PATH_SIZE + 1];
     uint32_t count = 0;
     master_core_read_lock(core);
-    for (struct file f = {0}; master_core_leads(core) && file_after(core->meta, f.inode, &f);) {
+    for (struct file f = {}; master_core_leads(core) && file_after(core->meta, f.inode, &f);) {
         if (!f.removed)
             meta_attachments(core->meta, visit_attachment, &f);
         if (f.removed || count++ >= most)
@@ -325,7 +325,7 @@ uint32_t master_lost_problems(struct master_core *core, bool paths, struct buf *
            add_problem(list, subject, paths ? "for all their paths: cv fsck" : "for their paths, as root: cv health");
 }
 
-/* ---- lifetime ---------------------------------------------------------------------------------------------------- */
+/* ---- lifetime --------------------------------------------------------------------------------------------------- */
 
 int master_lost_new(struct master_core *core, struct master_lost **ret)
 {

@@ -31,7 +31,7 @@ static void take_back(struct loop_job *job)
 static int submit(struct master_records *records, uint16_t type, const void *message,
                   void (*done)(void *arg, int error, uint64_t revision), void *arg)
 {
-    struct master_chain one = {0};
+    struct master_chain one = {};
     struct change *c = malloc(sizeof(*c));
     if (!c)
         return -ENOMEM;

@@ -99,7 +99,7 @@ struct replica_settings {
 static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
 {
     struct replica_settings *w = arg;
-    struct attachment_replicas wish = {0};
+    struct attachment_replicas wish = {};
     for (struct text left = row->params, name, value; meta_param_next(&left, &name, &value);)
         attachment_replicas_set(&wish, name, value);
     w->most = max(w->most, (uint32_t)wish.count);
@@ -118,7 +118,7 @@ static struct replica_settings replica_settings_of(struct master_repair *r)
     return w;
 }
 
-/* ---- the thread ----------------------------------------------------------------------------------------------------------- */
+/* ---- the thread ------------------------------------------------------------------------------------------------- */
 
 static int scan_page(struct master_repair *r, struct rec_block_id *at, bool one_file)
 {
@@ -144,7 +144,7 @@ static bool is_lost_and_removed(struct master_repair *r, uint64_t inode)
 static void check_file(struct master_repair *r, uint64_t inode)
 {
     const struct wire_list *page = &r->request.response.repair_scan.rows;
-    struct buf rows cleanup(buf_fini) = {0};
+    struct buf rows cleanup(buf_fini) = {};
     struct rec_block_id at = {inode, 0};
     uint32_t count = 0;
     int e;
@@ -178,7 +178,7 @@ static bool check_due_files(struct master_repair *r)
 static void pass_take(struct master_repair *r, const struct rec_repair_row *row)
 {
     struct pass *p = &r->pass;
-    struct repair_count one = {0};
+    struct repair_count one = {};
     repair_count_add(&one, row);
     p->unreachable += row->state == REPAIR_UNREACHABLE;
     if (!one.blocks)
@@ -208,7 +208,7 @@ static void pass_begin(struct master_repair *r, uint64_t now)
     } else if (!r->rest_inode && now >= r->scan_ns) {
         r->pass =
             (struct pass){.running = true, .counts = true, .signature = master_workers_hosts(r->workers).signature};
-        r->rest = r->evicted = (struct repair_count){0};
+        r->rest = r->evicted = (struct repair_count){};
         r->scan_ns = UINT64_MAX;
     }
 }
@@ -225,7 +225,7 @@ static void pass_step(struct master_repair *r)
             pass_take(r, &row);
     p->running = e == 0 && p->at.inode && (p->counts || !r->rest_inode);
     if (!p->running && !r->rest_inode)
-        r->rest = (struct repair_count){0};
+        r->rest = (struct repair_count){};
     r->counting &= p->running || r->scan_ns == 0;
     pthread_mutex_unlock(&r->lock);
     if (e == 0 && !p->running && p->counts && !p->unreachable)
@@ -258,7 +258,7 @@ static void note_changes(struct master_repair *r, uint64_t now)
     if (!r->pass.running || !r->pass.counts) {
         r->pass.running = false;
         r->rest_inode = 0;
-        r->rest = r->evicted = (struct repair_count){0};
+        r->rest = r->evicted = (struct repair_count){};
     }
     pthread_mutex_unlock(&r->lock);
 }
@@ -293,11 +293,11 @@ static void *run(void *arg)
     return NULL;
 }
 
-/* ---- messages ------------------------------------------------------------------------------------------------------------- */
+/* ---- messages --------------------------------------------------------------------------------------------------- */
 
 static struct rec_scrub_order scrub_order(struct master_repair *r)
 {
-    struct rec_scrub_order order = {0};
+    struct rec_scrub_order order = {};
     struct rec_record record;
     master_core_read_lock(r->core);
     if (meta_record_find(r->core->meta, RECORD_REPLICAS, TEXT(SCRUB_KEY), &record))
@@ -336,7 +336,7 @@ int master_repair_take(struct master_repair *r, const struct msg_repair_take *m,
 
 static struct msg_repair_status_response counts_of(struct master_repair *r)
 {
-    struct msg_repair_status_response a = {0};
+    struct msg_repair_status_response a = {};
     if (!master_core_leads(r->core))
         return a;
     a.replicas = (uint8_t)replica_settings_of(r).most;
@@ -369,7 +369,7 @@ int master_repair_status(struct master_repair *r, struct text inodes, struct msg
     return 0;
 }
 
-/* ---- for people ----------------------------------------------------------------------------------------------------------- */
+/* ---- for people ------------------------------------------------------------------------------------------------- */
 
 static uint32_t add_problem(struct buf *list, const char *code, const char *subject, const char *action)
 {
@@ -414,7 +414,7 @@ void master_repair_gauges(struct master_repair *r, struct master_gauges *g)
     g->repair_short_blocks = (int64_t)a.short_blocks;
 }
 
-/* ---- life ----------------------------------------------------------------------------------------------------------------- */
+/* ---- life ------------------------------------------------------------------------------------------------------- */
 
 int master_repair_start(struct master_core *core, const struct master_options *options, struct master_workers *workers,
                         struct master_lost *lost, struct master_repair **ret)

@@ -47,12 +47,12 @@ struct runner {
 
 int repair_queue_init(struct repair_queue *q)
 {
-    *q = (struct repair_queue){0};
+    *q = (struct repair_queue){};
     list_init(&q->all);
     return link_table_init(&q->files) < 0 || link_table_init(&q->runners) < 0 ? -ENOMEM : 0;
 }
 
-/* ---- files ------------------------------------------------------------------------------------------------------------- */
+/* ---- files ------------------------------------------------------------------------------------------------------ */
 
 static struct file *file_find(const struct repair_queue *q, uint64_t inode)
 {
@@ -71,7 +71,7 @@ static void file_count(struct repair_queue *q, struct file *f, struct repair_cou
 static void file_free(struct repair_queue *q, struct file *f)
 {
     assert(!f->tasks);
-    file_count(q, f, (struct repair_count){0});
+    file_count(q, f, (struct repair_count){});
     link_table_remove(&q->files, &f->link);
     list_remove(&f->of_all);
     free(f->why);
@@ -126,7 +126,7 @@ uint32_t repair_queue_due(struct repair_queue *q, uint64_t now_ns, uint64_t *ino
     return n;
 }
 
-/* ---- tasks ------------------------------------------------------------------------------------------------------------- */
+/* ---- tasks ------------------------------------------------------------------------------------------------------ */
 
 static struct runner *runner_find(const struct repair_queue *q, uint64_t worker)
 {
@@ -196,7 +196,7 @@ static void take_row(struct repair_queue *q, struct file *f, const struct rec_re
 void repair_queue_checked(struct repair_queue *q, uint64_t inode, const struct wire_list *rows, uint64_t now_ns)
 {
     struct file *f = file_find(q, inode);
-    struct repair_count count = {0};
+    struct repair_count count = {};
     if (!f)
         return;
     if (rows) {
@@ -286,7 +286,7 @@ void repair_queue_fini(struct repair_queue *q)
     link_table_fini(&q->runners);
 }
 
-/* ---- workers ----------------------------------------------------------------------------------------------------------- */
+/* ---- workers ---------------------------------------------------------------------------------------------------- */
 
 /* Returns whether the worker has repair tasks. Tasks that it has already taken count too, because a restarted worker
  * has forgotten them. */

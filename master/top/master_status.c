@@ -103,7 +103,7 @@ static uint32_t add_mutes(const struct master_status *s, struct buf *list)
 {
     uint32_t n = 0;
     master_core_read_lock(s->core);
-    for (struct rec_record r = {0}; meta_record_next(s->core->meta, RECORD_MUTE, r.key, &r);) {
+    for (struct rec_record r = {}; meta_record_next(s->core->meta, RECORD_MUTE, r.key, &r);) {
         uint64_t until_ns = r.value.n < sizeof(uint64_t) ? 0 : r.revision + get_le64(r.value.p) * NS_PER_MS;
         const uint64_t now_ns = master_clock_steady_ns(&s->core->clock);
         const uint64_t date_ns = master_clock_wall_ns(&s->core->clock) + (until_ns - now_ns);
@@ -155,7 +155,7 @@ static struct silent find_silent(const struct master_status *s, struct buf *list
 /* Adds a problem for each attachment whose unsaved data fills workers, or one for the trash if that is larger. */
 static uint32_t add_filling_attachments(const struct master_status *s, struct buf *list)
 {
-    struct buf texts cleanup(buf_fini) = {0}, words cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {}, words cleanup(buf_fini) = {};
     struct master_workers_stats workers;
     struct wire_list all;
     uint32_t count = 0;
@@ -201,7 +201,7 @@ struct failing_reads {
 static bool visit_reads(void *arg, const struct meta_attachment_row *row)
 {
     struct failing_reads *f = arg;
-    struct buf silent cleanup(buf_fini) = {0}, path cleanup(buf_fini) = {0};
+    struct buf silent cleanup(buf_fini) = {}, path cleanup(buf_fini) = {};
     char detail[500];
     if (master_workers_store_fails(f->status->workers, row->attachment, detail, sizeof(detail)) &&
         master_ufs_failing(f->status->ufs, row->attachment, &silent) >= 0 && !silent.n &&

@@ -236,7 +236,7 @@ void top_request(struct top *t, struct loop *home, struct rpc_request *rpc, int 
     loop_post(t->loop, &a->job);
 }
 
-/* ---- lifetime ---------------------------------------------------------------------------------------------------- */
+/* ---- lifetime --------------------------------------------------------------------------------------------------- */
 
 int top_new(struct master_status *status, struct metrics *metrics, uint32_t io_backend, struct top **ret)
 {

@@ -53,7 +53,7 @@ static bool visit_attachment(void *arg, const struct meta_attachment_row *row)
 {
     const struct top_collection *l = arg;
     struct top_node *n = row->uri.n ? top_nodes_get(&l->top->nodes, ROW_BUCKET, row->attachment, l->now_ns) : NULL;
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     if (!n || (!n->past && !(n->past = calloc(1, sizeof(struct bucket)))))
         return true;
     (void)master_ufs_failing(l->top->status->ufs, row->attachment, &why);

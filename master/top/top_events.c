@@ -23,7 +23,7 @@ void top_events_fini(struct top_events *e)
     for (uint32_t i = 0; i < e->count; i++)
         rows_fini(&e->stored[i].row);
     free(e->stored);
-    *e = (struct top_events){0};
+    *e = (struct top_events){};
 }
 
 static struct text shorten(struct text text, uint32_t n)

@@ -62,7 +62,7 @@ static void visit_job(struct top *t, const struct rec_job *j, uint64_t now_ns)
 /* Adds a row for the repair of replicas. That is not a job, but users expect it among the jobs. */
 static void add_repair_row(struct top *t, uint64_t now_ns)
 {
-    struct master_gauges g = {0};
+    struct master_gauges g = {};
     char name[64], size[24];
     if (t->status->repair)
         master_repair_gauges(t->status->repair, &g);
@@ -82,8 +82,8 @@ static void add_repair_row(struct top *t, uint64_t now_ns)
 /* Adds a row for the checksum scrub while some worker runs it, although it is not a job. */
 static void add_scrub_row(struct top *t, uint64_t now_ns)
 {
-    struct buf texts cleanup(buf_fini) = {0};
-    struct msg_repair_status_response a = {0};
+    struct buf texts cleanup(buf_fini) = {};
+    struct msg_repair_status_response a = {};
     uint64_t checked = 0, damaged = 0;
     uint32_t running = 0;
     char name[96];
@@ -115,7 +115,7 @@ void top_jobs_collect(struct top *t, uint64_t now_ns)
     struct master_core *core = t->status->core;
     uint64_t wall_ns = clock_wall_ns();
     master_core_read_lock(core);
-    for (struct rec_job j = {0}; meta_job_next(core->meta, j.id, &j);)
+    for (struct rec_job j = {}; meta_job_next(core->meta, j.id, &j);)
         if (!job_has_ended(&j) || j.ended_ns + ENDED_SHOWN_NS > wall_ns)
             visit_job(t, &j, now_ns);
     master_core_unlock(core);

@@ -85,7 +85,7 @@ static void query_peer(struct top *t, struct top_peer *p, uint64_t id, const cha
                     clock_ns() + RESPONSE_MS * NS_PER_MS);
 }
 
-/* ---- the journal's status, as journal/driver/journal_status.c writes it ------------------------------------------ */
+/* ---- the journal's status, as journal/driver/journal_status.c writes it ----------------------------------------- */
 
 static const char *string_of(const json_t *object, const char *key)
 {

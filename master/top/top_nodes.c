@@ -56,7 +56,7 @@ void top_nodes_fini(struct top_nodes *t)
     top_events_fini(&t->events);
 }
 
-/* ---- nodes and their states -------------------------------------------------------------------------------------- */
+/* ---- nodes and their states ------------------------------------------------------------------------------------- */
 
 struct top_node *top_nodes_find(const struct top_nodes *t, enum row_kind kind, uint64_t id)
 {
@@ -195,7 +195,7 @@ static void add_cache_use(struct top_node *n, uint64_t network)
 static void take_figures(struct top_node *n, struct row self)
 {
     uint64_t span_ns = row_number(self, F_span), network = 0;
-    n->load = (struct top_load){0};
+    n->load = (struct top_load){};
     rows_clear(&n->figures);
     rows_add(&n->figures, ROW_SELF);
     self.cells.n = min(self.cells.n, (uint32_t)FIGURES_BYTES);
@@ -303,7 +303,7 @@ void top_nodes_tick(struct top_nodes *t, uint64_t now_ns)
 
 struct top_sums top_nodes_sum(const struct top_nodes *t, enum row_kind kind, uint64_t now_ns)
 {
-    struct top_sums s = {0};
+    struct top_sums s = {};
     struct cell dirty;
     list_for_each (e, &t->all) {
         const struct top_node *n = list_entry(e, struct top_node, link);

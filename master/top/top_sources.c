@@ -80,7 +80,7 @@ void top_sources_sessions(struct top *t, uint64_t now_ns)
 
 void top_sources_workers(struct top *t, uint64_t now_ns)
 {
-    struct buf packed cleanup(buf_fini) = {0};
+    struct buf packed cleanup(buf_fini) = {};
     uint32_t count = master_workers_nodes(t->status->workers, clock_ns(), &packed);
     struct wire_list rest = wire_list_of(&packed, count);
     for (struct rec_node_info info; wire_list_next(rec_node_info_desc(), &rest, &info);)

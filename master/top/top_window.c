@@ -23,7 +23,7 @@ struct top_op {
 
 void top_window_init(struct top_window *win, uint64_t now_ns)
 {
-    *win = (struct top_window){0};
+    *win = (struct top_window){};
     for (uint32_t i = 0; i < TOP_SLOTS; i++)
         win->began_ns[i] = now_ns;
 }
@@ -81,7 +81,7 @@ void top_window_tick(struct top_window *win, uint64_t now_ns)
         for (struct top_op **at = &win->ops[i], *op; (op = *at);) {
             times_add(&op->window, &op->slots[full]);
             times_subtract(&op->window, &op->slots[oldest]);
-            op->slots[oldest] = (struct times){0};
+            op->slots[oldest] = (struct times){};
             if (op->window.count) {
                 at = &op->next;
                 continue;
@@ -125,7 +125,7 @@ static uint64_t *spent_in(struct layer layers[LAYERS_MAX], struct text name)
  * because one request passes several layers. */
 void top_window_write_ops(const struct top_window *win, uint64_t now_ns, struct rows *w)
 {
-    struct layer layers[LAYERS_MAX] = {0};
+    struct layer layers[LAYERS_MAX] = {};
     for_each_op (op, win)
         *spent_in(layers, op->layer) += op->window.spent_ns;
     for_each_op (op, win) {

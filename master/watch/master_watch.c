@@ -32,17 +32,17 @@ static void begin_term(struct master_watch *w, uint64_t term)
 {
     watch_backup_cancel(w);
     w->term = term;
-    w->down = (struct down_count){0};
-    w->vanished = (struct vanished_search){0};
+    w->down = (struct down_count){};
+    w->vanished = (struct vanished_search){};
     for (enum watch_part part = 0; part < WATCH_PARTS; part++) {
-        publish(w, part, (struct findings){0});
+        publish(w, part, (struct findings){});
         w->due_ns[part] = 0;
     }
 }
 
 static void check_if_due(struct master_watch *w, enum watch_part part)
 {
-    struct findings f = {0};
+    struct findings f = {};
     const uint64_t began_ns = clock_ns();
     if (began_ns < w->due_ns[part])
         return;

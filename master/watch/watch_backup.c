@@ -29,7 +29,7 @@ static void read_made(struct master_core *core, struct text key, struct rec_back
 
 static struct schedule schedule_of(struct master_core *core)
 {
-    struct schedule s = {0};
+    struct schedule s = {};
     struct rec_backup_plan plan;
     struct rec_record r;
     master_core_read_lock(core);
@@ -52,12 +52,12 @@ void watch_backup_cancel(struct master_watch *w)
 {
     watch_run_stop(&w->backup.backup);
     watch_run_stop(&w->backup.drill);
-    w->backup = (struct backup_runs){0};
+    w->backup = (struct backup_runs){};
 }
 
 static void note_success(struct master_watch *w)
 {
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     w->backup.made_here = true;
     if (rec_backup_made_encode(&w->backup.made, &value) == 0)
         (void)master_records_put(&w->records,

@@ -5,7 +5,7 @@
 
 void watch_clocks(struct master_watch *w, struct findings *f)
 {
-    struct buf readings cleanup(buf_fini) = {0};
+    struct buf readings cleanup(buf_fini) = {};
     if (master_process_list_clocks(w->o.process_list, clock_ns(), &readings) == 0)
         master_clock_vote(&w->o.core->clock, (void *)readings.p, readings.n / sizeof(struct clock_reading));
 }

@@ -56,11 +56,11 @@ static void check_key(struct master_watch *w, const struct rec_key *k, struct fi
 /* Reports the keys that are about to expire. Returns the number of keys. */
 static uint64_t check_keys(struct master_watch *w, struct findings *f)
 {
-    struct buf copy cleanup(buf_fini) = {0};
+    struct buf copy cleanup(buf_fini) = {};
     struct rec_key key;
     uint32_t count = 0;
     master_core_read_lock(w->o.core);
-    for (struct rec_record r = {0}; meta_record_next(w->o.core->meta, RECORD_KEY, r.key, &r);)
+    for (struct rec_record r = {}; meta_record_next(w->o.core->meta, RECORD_KEY, r.key, &r);)
         count += rec_key_decode(r.value.p, r.value.n, &key) == 0 && rec_key_append(&copy, &key) == 0;
     master_core_unlock(w->o.core);
     const struct wire_list keys = wire_list_of(&copy, count);
@@ -108,7 +108,7 @@ static void name_quota(struct master_watch *w, const struct rec_quota *q, struct
 static uint64_t check_quotas(struct master_watch *w, struct findings *f)
 {
     const struct msg_quota_list_response *page = &w->request.response.quota_list;
-    struct rec_quota fullest[WATCH_NAMED_MAX] = {0};
+    struct rec_quota fullest[WATCH_NAMED_MAX] = {};
     uint64_t count = 0;
     for (struct msg_quota_list m = {.inode = META_ROOT, .from = 1};
          m.from && !w->thread.stopping && master_core_read(w->o.core, &w->request, MSG_quota_list, &m) == 0;
@@ -147,7 +147,7 @@ void watch_limits(struct master_watch *w, struct findings *f)
     uint64_t jobs = 0;
     master_core_read_lock(w->o.core);
     meta_stats(w->o.core->meta, &stats);
-    for (struct rec_job j = {0}; meta_job_next(w->o.core->meta, j.id, &j);)
+    for (struct rec_job j = {}; meta_job_next(w->o.core->meta, j.id, &j);)
         jobs += !job_has_ended(&j);
     master_core_unlock(w->o.core);
     f->open_to_network = !is_loopback(w->o.options->listen) && master_core_is_open_undeclared(w->o.core);

@@ -68,13 +68,13 @@ static void add_gateway(struct master_watch *w, const struct rec_record *r, cons
 
 static void check_gateways(struct master_watch *w, const struct wire_list *absent, struct findings *f)
 {
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     struct wire_list gateways;
     if (master_process_list_processes(w->o.process_list, PROCESS_GATEWAY, clock_ns(), &texts, &gateways) < 0)
         return;
     master_core_read_lock(w->o.core);
     remember_gateways(w, &gateways);
-    for (struct rec_record r = {0}; meta_record_next(w->o.core->meta, RECORD_NODE, r.key, &r);)
+    for (struct rec_record r = {}; meta_record_next(w->o.core->meta, RECORD_NODE, r.key, &r);)
         if (r.key.n == sizeof(uint64_t))
             add_gateway(w, &r, &gateways, absent, f);
     master_core_unlock(w->o.core);
@@ -116,7 +116,7 @@ static void check_replicas(struct master_watch *w, struct findings *f)
 
 void watch_nodes(struct master_watch *w, struct findings *f)
 {
-    struct findings now = {0};
+    struct findings now = {};
     watch_absences(w, &now);
     const struct wire_list absent = wire_list_of(&now.nodes, now.count);
     f->nodes_in_maintenance = now.count;

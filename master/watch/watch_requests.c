@@ -41,7 +41,7 @@ static bool locate(void *arg, const struct meta_attachment_row *row)
 
 static uint64_t requests_of(struct master_watch *w, uint64_t subtree, struct wire_list directories)
 {
-    struct buf uri cleanup(buf_fini) = {0};
+    struct buf uri cleanup(buf_fini) = {};
     char path[MASTER_PATH_SIZE];
     uint64_t requests = 0;
     if (master_path_find(w->o.core, &w->request, subtree, &w->thread.stopping, path) < 0)
@@ -69,7 +69,7 @@ static size_t list_subtrees(struct master_watch *w, struct buf *ret)
     struct rec_key key;
     size_t count = 0;
     master_core_read_lock(w->o.core);
-    for (struct rec_record r = {0}; meta_record_next(w->o.core->meta, RECORD_KEY, r.key, &r);)
+    for (struct rec_record r = {}; meta_record_next(w->o.core->meta, RECORD_KEY, r.key, &r);)
         count += rec_key_decode(r.value.p, r.value.n, &key) == 0 && key.subtree &&
                  buf_append(ret, &key.subtree, sizeof(key.subtree)) == 0;
     master_core_unlock(w->o.core);
@@ -81,8 +81,8 @@ static size_t list_subtrees(struct master_watch *w, struct buf *ret)
 void watch_requests(struct master_watch *w,
                     void (*each)(struct master_watch *w, uint64_t subtree, struct rec_traffic more))
 {
-    struct buf ids cleanup(buf_fini) = {0};
-    struct counted c = {0};
+    struct buf ids cleanup(buf_fini) = {};
+    struct counted c = {};
     ufs_meter_drain_directories(keep, &c);
     const size_t count = c.count ? list_subtrees(w, &ids) : 0;
     const uint64_t *subtrees = (const void *)ids.p;

@@ -34,7 +34,7 @@ static void match_records(struct master_watch *w, const struct buf *temporary)
         if (!is_recorded(w, *id))
             (void)master_records_put(&w->records, &put, NULL, NULL);
     }
-    for (struct rec_record r = {0}; meta_record_next(w->o.core->meta, RECORD_NODE, r.key, &r);)
+    for (struct rec_record r = {}; meta_record_next(w->o.core->meta, RECORD_NODE, r.key, &r);)
         if (r.key.n == WORKER_KEY_BYTES && r.key.p[0] == WORKER_KEY_TEMPORARY &&
             !master_workers_recall_temporary(w->o.workers, get_be64(r.key.p + 1)))
             (void)master_records_delete(&w->records, &(struct msg_record_delete){.kind = RECORD_NODE, .key = r.key},
@@ -66,7 +66,7 @@ static bool visit_frozen(void *has_pins, const struct meta_attachment_row *row)
 
 void watch_temporary(struct master_watch *w, struct findings *f)
 {
-    struct buf temporary cleanup(buf_fini) = {0};
+    struct buf temporary cleanup(buf_fini) = {};
     struct rec_record pin;
     master_core_read_lock(w->o.core);
     bool has_pins = meta_record_next(w->o.core->meta, RECORD_PIN, TEXT(""), &pin);
@@ -90,6 +90,6 @@ void watch_temporary(struct master_watch *w, struct findings *f)
             return;
         master_workers_judge_vanished(w->o.workers, v, needed, clock_ns());
         master_applier_poke(w->records.applier);
-        w->vanished = (struct vanished_search){0};
+        w->vanished = (struct vanished_search){};
     }
 }

@@ -66,7 +66,7 @@ static bool is_current(const struct rec_record *r, struct clock_date date, struc
 /* Adds the team's traffic to its record. [R] */
 static void save(struct master_watch *w, struct team t, struct clock_date date)
 {
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     uint8_t key[sizeof(uint64_t)];
     struct msg_record_put put = {.kind = RECORD_TRAFFIC, .key = record_key_of_id(t.subtree, key)};
     struct rec_traffic before;
@@ -89,10 +89,10 @@ void watch_traffic(struct master_watch *w, struct findings *f)
     watch_requests(w, count_for);
     pthread_mutex_lock(&w->lock);
     struct buf teams cleanup(buf_fini) = w->teams;
-    w->teams = (struct buf){0};
+    w->teams = (struct buf){};
     pthread_mutex_unlock(&w->lock);
     master_core_read_lock(w->o.core);
-    for (struct rec_record r = {0}; meta_record_next(w->o.core->meta, RECORD_TRAFFIC, r.key, &r);)
+    for (struct rec_record r = {}; meta_record_next(w->o.core->meta, RECORD_TRAFFIC, r.key, &r);)
         if (!is_current(&r, date, &old))
             (void)master_records_delete(
                 &w->records,

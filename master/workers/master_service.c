@@ -110,7 +110,7 @@ static void age(struct complaint *all, size_t count, uint64_t life_ns, uint64_t 
 {
     for (struct complaint *c = all; c < all + count; c++)
         if (c->score && now_ns >= c->last_ns + life_ns)
-            *c = (struct complaint){0};
+            *c = (struct complaint){};
 }
 
 /* Expires the complaints about a worker. Other workers cannot renew their complaints, because they avoid a blamed peer.

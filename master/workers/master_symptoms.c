@@ -81,7 +81,7 @@ static __attribute__((format(printf, 4, 5))) uint32_t add(struct buf *list, cons
 uint32_t master_symptoms_list(const struct master_symptoms *s, const struct rec_node_info *worker, bool up,
                               uint64_t now_ns, struct buf *list)
 {
-    struct master_symptom_counts has = {0};
+    struct master_symptom_counts has = {};
     char dirty[24], capacity[24], misplaced[24], advice[CLOCK_ADVICE_SIZE];
     uint32_t n = 0;
     master_symptoms_count(s, worker, up, now_ns, &has);

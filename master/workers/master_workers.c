@@ -75,7 +75,7 @@ void master_workers_lead(struct master_workers *w, uint64_t term)
     pthread_mutex_lock(&w->lock);
     forget_all(w);
     w->following = false;
-    w->sweeps = (struct master_sweeps){0};
+    w->sweeps = (struct master_sweeps){};
     w->version = w->drops.last = term << 32;
     w->version++;
     pthread_mutex_unlock(&w->lock);
@@ -88,7 +88,7 @@ void master_workers_follow(struct master_workers *w)
     pthread_mutex_unlock(&w->lock);
 }
 
-/* ---- the table -------------------------------------------------------------------------------------------------------- */
+/* ---- the table -------------------------------------------------------------------------------------------------- */
 
 static void changed(struct master_workers *w)
 {
@@ -122,7 +122,7 @@ static bool waits_alone(const struct master_workers *w, const struct worker *k, 
 static void judge_service(struct master_workers *w, struct worker *k, uint64_t now_ns)
 {
     if (!k->up && k->service.bad_ns)
-        k->service = (struct master_service){0};
+        k->service = (struct master_service){};
     master_service_age(&k->service, now_ns);
     const bool sick = master_service_is_sick(&k->service, &w->successes, now_ns) || waits_alone(w, k, now_ns);
     if (sick == k->sick)
@@ -344,7 +344,7 @@ static int register_one(struct master_workers *w, const struct msg_worker_regist
     if (m->temporary)
         mark_replaced(w, k);
     if (k->started_ns != m->started_ns)
-        k->service = (struct master_service){0};
+        k->service = (struct master_service){};
     k->started_ns = m->started_ns;
     k->last_contact_ns = now_ns;
     return 0;
@@ -458,7 +458,7 @@ void master_workers_store_again(struct master_workers *w)
     pthread_mutex_unlock(&w->lock);
 }
 
-/* ---- drops ------------------------------------------------------------------------------------------------------------ */
+/* ---- drops ------------------------------------------------------------------------------------------------------ */
 
 static void push_to_all(struct master_workers *w, struct rec_worker_drop d)
 {
@@ -485,7 +485,7 @@ void master_workers_fence(struct master_workers *w, uint64_t inode, uint64_t fro
                        .inode = inode, .size = INT64_MAX, .fenced_from = from_epoch, .fenced_to = to_epoch});
 }
 
-/* ---- heartbeats --------------------------------------------------------------------------------------------------------- */
+/* ---- heartbeats ------------------------------------------------------------------------------------------------- */
 
 /* Returns whether the worker may delete expired files. Its clock must not be ahead. */
 static bool may_expire_files(const struct worker *k)

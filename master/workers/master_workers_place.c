@@ -118,7 +118,7 @@ uint32_t master_workers_place(struct master_workers *w, uint64_t inode, uint32_t
     return n;
 }
 
-/* ---- replicas --------------------------------------------------------------------------------------------------------------- */
+/* ---- replicas --------------------------------------------------------------------------------------------------- */
 
 static struct place_member *spare_of(const struct master_workers *w, struct place_member *spares, uint64_t id)
 {

@@ -47,7 +47,7 @@ static struct rec_node_info node_for_symptoms(struct master_workers *w, const st
 
 uint32_t master_workers_filled_by(struct master_workers *w, uint32_t attachment, uint64_t now_ns)
 {
-    struct master_symptom_counts counts = {0};
+    struct master_symptom_counts counts = {};
     pthread_mutex_lock(&w->lock);
     for (uint32_t i = 0; i < w->count; i++) {
         const struct worker *k = w->list[i];

@@ -40,7 +40,7 @@ bool workers_may_forget(const struct master_workers *w, const struct worker *k)
 
 struct master_vanished master_workers_next_vanished(struct master_workers *w, uint64_t preferred, uint64_t now_ns)
 {
-    struct master_vanished v = {0};
+    struct master_vanished v = {};
     pthread_mutex_lock(&w->lock);
     for (uint32_t i = 0; i < w->count; i++) {
         const struct worker *k = w->list[i];

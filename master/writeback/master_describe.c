@@ -79,10 +79,10 @@ static struct ufs *next_step(struct master_describe *d, int r)
 static void tags_read(struct ufs_op *op)
 {
     struct master_describe *d = container_of(op, struct master_describe, op);
-    struct buf tagged cleanup(buf_fini) = {0}, plain cleanup(buf_fini) = d->record;
+    struct buf tagged cleanup(buf_fini) = {}, plain cleanup(buf_fini) = d->record;
     /* Treat a denial as no tags, since tags need a separate permission. */
     int r = op->result == -EACCES ? 0 : op->result;
-    d->record = (struct buf){0};
+    d->record = (struct buf){};
     r = r ? r : object_record_of_description(text_in(&d->lines), TEXT(""), &tagged);
     finish(d, r ? r : object_record_with_tags(text_in(&plain), text_in(&tagged), &d->record));
 }
@@ -157,7 +157,7 @@ static void request_next_marker(struct marker_head *h)
 {
     struct master_describe *d = h->of;
     const struct meta_unlisted *top = &d->request->unlisted;
-    struct buf key cleanup(buf_fini) = {0};
+    struct buf key cleanup(buf_fini) = {};
     struct ufs *u = NULL;
     uint32_t index;
     if (!d->marked.n || d->heads_result < 0)
@@ -243,7 +243,7 @@ static void listed(struct ufs_op *op)
 static void list(struct master_describe *d)
 {
     const struct meta_request *q = d->request;
-    struct buf prefix cleanup(buf_fini) = {0}, after cleanup(buf_fini) = {0};
+    struct buf prefix cleanup(buf_fini) = {}, after cleanup(buf_fini) = {};
     int r = key_below(q->unlisted.key, q->message.object_list.prefix, &prefix);
     struct ufs *u = next_step(d, r ?: key_below(q->unlisted.key, q->message.object_list.after, &after));
     if (!u)

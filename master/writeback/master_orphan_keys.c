@@ -66,7 +66,7 @@ static uint32_t place_of(const struct master_orphan_keys *s, uint32_t attachment
 
 static void track_attachments(struct master_orphan_keys *s, const struct wire_list *attachments)
 {
-    bool stays[META_ATTACHMENTS_MAX] = {0};
+    bool stays[META_ATTACHMENTS_MAX] = {};
     rec_for_each (writeback_attachment, m, attachments) {
         uint32_t n = place_of(s, m.attachment);
         if (n == array_size(stays) && (n = place_of(s, 0)) == array_size(stays))

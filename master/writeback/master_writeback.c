@@ -62,8 +62,8 @@ static int query_core(struct master_writeback *m, uint16_t type, const void *mes
 /* Reads the attachments' summary again. Returns whether it has changed. */
 static bool renew_summary(struct master_writeback *m)
 {
-    struct wire_list now = {0};
-    if (master_core_leads(m->core) && query_core(m, MSG_writeback_status, &(struct msg_writeback_status){0}) == 0)
+    struct wire_list now = {};
+    if (master_core_leads(m->core) && query_core(m, MSG_writeback_status, &(struct msg_writeback_status){}) == 0)
         now = m->request.response.writeback_status.attachments;
     if (now.bytes == m->summary.n && (!now.bytes || memcmp(now.p, m->summary.p, now.bytes) == 0))
         return false;
@@ -113,7 +113,7 @@ static void check_attachment(struct master_writeback *m, struct pass *p,
     if (p->attachment != attachment->attachment || !attachment->pending) {
         p->attachment = attachment->attachment;
         p->from = 0;
-        pass_page(m, p, &(struct msg_writeback_list_response){0});
+        pass_page(m, p, &(struct msg_writeback_list_response){});
     }
     for (int pages = 0; attachment->pending && pages < PAGES_A_TICK && (p->from || !pages); pages++)
         if (query_core(m, MSG_writeback_list,
@@ -205,7 +205,7 @@ static void *watch(void *arg)
         pthread_mutex_lock(&m->lock);
         struct buf bytes = m->reports;
         const struct wire_list reports = wire_list_of(&bytes, m->report_count);
-        m->reports = (struct buf){0};
+        m->reports = (struct buf){};
         m->report_count = 0;
         pthread_mutex_unlock(&m->lock);
         tick(m, reports);
@@ -270,7 +270,7 @@ void master_writeback_note(struct master_writeback *m, const struct msg_writebac
     pthread_mutex_unlock(&m->lock);
 }
 
-/* ---- the summary --------------------------------------------------------------------------------------------------- */
+/* ---- the summary ------------------------------------------------------------------------------------------------ */
 
 void master_writeback_each(struct master_writeback *m,
                            void (*each)(void *arg, const struct rec_writeback_attachment *attachment, uint64_t age_ms),

@@ -113,7 +113,7 @@ static void run(struct sync_db *db, enum statement which, const struct value *v)
     sqlite3_reset(s);
 }
 
-/* ---- opening ------------------------------------------------------------------------------------------------------- */
+/* ---- opening ---------------------------------------------------------------------------------------------------- */
 
 static int query_number(struct sync_db *db, const char *sql)
 {
@@ -204,7 +204,7 @@ bool sync_db_is_lost(struct sync_db *db)
     return moved;
 }
 
-/* ---- changes ------------------------------------------------------------------------------------------------------- */
+/* ---- changes ---------------------------------------------------------------------------------------------------- */
 
 void sync_db_begin(struct sync_db *db, bool leading, uint64_t now_ns)
 {
@@ -220,7 +220,7 @@ int sync_db_commit(struct sync_db *db)
     RUN(db, TRIM_HISTORY, {bound(sync_rows)});
     RUN(db, TRIM_RATES, {db->now_s - min(db->now_s, (uint64_t)RATES_RETENTION_S)});
     script(db, "DELETE FROM objects WHERE mount NOT IN (SELECT mount FROM mounts)");
-    RUN(db, END_PARTS, {0});
+    RUN(db, END_PARTS, {});
     RUN(db, TRIM_PARTS, {bound(sync_rows)});
     if (script(db, "COMMIT") < 0)
         sqlite3_exec(db->sql, "ROLLBACK", NULL, NULL, NULL);

@@ -75,7 +75,7 @@ int may_delete(const struct meta_caller *c, const struct meta_inode *parent, con
     return !is_dir && S_ISDIR(victim->mode) ? -EISDIR : 0;
 }
 
-/* --- after a write ------------------------------------------------------------------------------------------------ */
+/* --- after a write ----------------------------------------------------------------------------------------------- */
 
 uint32_t mode_after_write(const struct meta_caller *c, const struct meta_inode *i)
 {

@@ -190,12 +190,12 @@ int acl_set(const struct meta_caller *c, struct meta_inode *i, enum acl_kind kin
     if (is_protected(i) || (!is_privileged(c) && c->uid != i->uid))
         return -EPERM;
     if (kind == ACL_DEFAULT) {
-        i->default_acl = n ? value : (struct text){0};
+        i->default_acl = n ? value : (struct text){};
         return 0;
     }
     if (n && !keeps_set_group_id(c, i, value))
         i->mode &= ~(uint32_t)S_ISGID;
-    i->acl = n > NEEDED_COUNT ? value : (struct text){0};
+    i->acl = n > NEEDED_COUNT ? value : (struct text){};
     if (n)
         i->mode = (i->mode & ~(uint32_t)ACCESSPERMS) | mode_of(value);
     return 0;

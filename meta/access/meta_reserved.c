@@ -34,7 +34,7 @@ int reserved_check(struct run *u, const struct meta_inode *dir)
     int r = 0;
     if (!S_ISDIR(dir->mode) || quota_on(u->m, dir) || (has_directories && quotas->count > CHECKS_MAX))
         return S_ISDIR(dir->mode);
-    for (struct rec_record k = {0}; meta_record_next(u->m, RECORD_KEY, k.key, &k);) {
+    for (struct rec_record k = {}; meta_record_next(u->m, RECORD_KEY, k.key, &k);) {
         if (rec_key_decode(k.value.p, k.value.n, &key) < 0 || !key.subtree)
             continue;
         if (key.subtree == dir->id || (has_directories && ++checks > CHECKS_MAX))

@@ -216,7 +216,7 @@ static int check_record(struct run *u, uint16_t type, const struct wire_desc *d,
 bool subtree_begins_at(const struct meta *m, uint64_t directory)
 {
     struct rec_key key;
-    for (struct rec_record r = {0}; meta_record_next(m, RECORD_KEY, r.key, &r);)
+    for (struct rec_record r = {}; meta_record_next(m, RECORD_KEY, r.key, &r);)
         if (rec_key_decode(r.value.p, r.value.n, &key) == 0 && key.subtree == directory)
             return true;
     return false;

@@ -39,7 +39,7 @@ bool allows_prefetch(const struct run *u, uint32_t attachment)
         return false;
     const struct meta_attachment_row *row = &registry_find(&u->m->attachments, attachment)->attachment;
     const struct text local = TEXT("file:");
-    struct attachment_cache cache = {0};
+    struct attachment_cache cache = {};
     for (struct text left = row->params, name, value; meta_param_next(&left, &name, &value);) {
         if (attachment_prefetch_is_off(name, value))
             return false;
@@ -106,7 +106,7 @@ int is_above_attachment(struct run *u, uint64_t directory)
     return 0;
 }
 
-/* --- for the daemon: attachments and workers as they are committed ------------------------------------------------ */
+/* --- for the daemon: attachments and workers as they are committed ----------------------------------------------- */
 
 bool meta_attachment_find(const struct meta *m, uint32_t attachment, struct meta_attachment_row *ret)
 {

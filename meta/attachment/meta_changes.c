@@ -7,7 +7,7 @@
 void meta_changes_fini(struct meta_changes *c)
 {
     buf_fini(&c->list);
-    *c = (struct meta_changes){0};
+    *c = (struct meta_changes){};
 }
 
 void meta_changes_add(struct meta_changes *c, enum store_change what, bool directory, struct text name)

@@ -14,7 +14,7 @@
 #include "meta/meta_core.h"
 #include "meta/format/meta_cursor.h"
 
-/* --- init and fini ------------------------------------------------------------------------------------------------ */
+/* --- init and fini ----------------------------------------------------------------------------------------------- */
 
 void batch_init(struct meta *m)
 {
@@ -35,7 +35,7 @@ void batch_fini(struct meta *m)
     open_fini(&m->open);
 }
 
-/* --- closing ------------------------------------------------------------------------------------------------------ */
+/* --- closing ----------------------------------------------------------------------------------------------------- */
 
 static uint32_t varint_size(uint64_t v)
 {
@@ -142,7 +142,7 @@ static void check_quiet(const struct meta *m)
     assert(now->orphans == s->orphans && now->bytes == s->bytes);
 }
 
-/* --- committing --------------------------------------------------------------------------------------------------- */
+/* --- committing -------------------------------------------------------------------------------------------------- */
 
 static void effects_notify(struct meta *m, const struct batch *b)
 {
@@ -229,7 +229,7 @@ void meta_skip(struct meta *m, uint64_t index)
     m->state.applied = index;
 }
 
-/* --- undoing ------------------------------------------------------------------------------------------------------ */
+/* --- undoing ----------------------------------------------------------------------------------------------------- */
 
 /* Resets the tree and the other tables in memory to a key's newest remaining row, after an undone row has left the
  * overlay. */
@@ -328,7 +328,7 @@ void meta_batch_undo(struct meta *m, uint64_t from)
     check_quiet(m);
 }
 
-/* --- applying ----------------------------------------------------------------------------------------------------- */
+/* --- applying ---------------------------------------------------------------------------------------------------- */
 
 /* Decode and check all rows of a copied payload, before any is applied. */
 static int rows_decode(struct batch *b, uint32_t batch)

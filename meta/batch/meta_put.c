@@ -12,7 +12,7 @@
 #include "meta/lease/meta_catalog.h"
 #include "meta/meta_core.h"
 
-/* --- memory of the open batch ------------------------------------------------------------------------------------- */
+/* --- memory of the open batch ------------------------------------------------------------------------------------ */
 
 static void chunks_free(struct value_chunk **list)
 {
@@ -128,7 +128,7 @@ static uint8_t *value_take(struct open_batch *o, uint32_t n)
     return p;
 }
 
-/* --- writing rows ------------------------------------------------------------------------------------------------- */
+/* --- writing rows ------------------------------------------------------------------------------------------------ */
 
 static struct row *open_row(struct meta *m, enum meta_table table, struct text key, uint32_t hash)
 {
@@ -271,7 +271,7 @@ void put_op(struct run *u, enum redo_kind kind, uint64_t inode, uint64_t other, 
     o->op_count++;
 }
 
-/* --- ids ---------------------------------------------------------------------------------------------------------- */
+/* --- ids --------------------------------------------------------------------------------------------------------- */
 
 int ids_left(struct run *u, uint32_t n)
 {

@@ -9,7 +9,7 @@
 
 #define TEXTS_CAPACITY (64u << 10)
 
-/* --- needs -------------------------------------------------------------------------------------------------------- */
+/* --- needs ------------------------------------------------------------------------------------------------------- */
 
 void need_check(const struct meta *m, struct meta_request *q)
 {
@@ -104,7 +104,7 @@ int need_scan(struct run *u, enum meta_table table, struct text from, uint32_t p
     return need_find(u->q, true, table, from, prefix_n) ? -CV_NOT_PREPARED : need_add(u, &n, from);
 }
 
-/* --- layers ------------------------------------------------------------------------------------------------------- */
+/* --- layers ------------------------------------------------------------------------------------------------------ */
 
 void depend_on_batch(struct run *u, uint32_t batch)
 {
@@ -157,7 +157,7 @@ int read_row(struct run *u, enum meta_table table, struct text key, struct text 
     return read_below(u, table, key, row_hash(table, key), ret, &batch);
 }
 
-/* --- inodes ------------------------------------------------------------------------------------------------------- */
+/* --- inodes ------------------------------------------------------------------------------------------------------ */
 
 static int keep_text(struct meta_request *q, struct text *t)
 {
@@ -216,7 +216,7 @@ int read_inode(struct run *u, uint64_t id, struct meta_inode *ret)
     return r;
 }
 
-/* --- names -------------------------------------------------------------------------------------------------------- */
+/* --- names ------------------------------------------------------------------------------------------------------- */
 
 int read_name(struct run *u, uint64_t parent, struct text name, struct meta_dentry *ret)
 {

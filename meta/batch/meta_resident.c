@@ -7,7 +7,7 @@
 #include "base/log.h"
 #include "meta/meta_core.h"
 
-/* --- orphans ------------------------------------------------------------------------------------------------------ */
+/* --- orphans ----------------------------------------------------------------------------------------------------- */
 
 void purge_wanted(struct meta *m, uint64_t inode)
 {
@@ -19,7 +19,7 @@ void purge_wanted(struct meta *m, uint64_t inode)
     m->purge_ring[(m->purge_first + m->purge_count++) % PURGE_RING] = inode;
 }
 
-/* --- sessions, slots, handles ------------------------------------------------------------------------------------- */
+/* --- sessions, slots, handles ------------------------------------------------------------------------------------ */
 
 /* The session of a slot row or session row. */
 static struct session *key_session(const struct meta *m, const struct row *r)
@@ -30,7 +30,7 @@ static struct session *key_session(const struct meta *m, const struct row *r)
 static struct meta_session_row session_decoded(const struct row *r)
 {
     struct meta_session_row row;
-    return !r->deleted && meta_session_decode(row_value(r), &row) == 0 ? row : (struct meta_session_row){0};
+    return !r->deleted && meta_session_decode(row_value(r), &row) == 0 ? row : (struct meta_session_row){};
 }
 
 /* Sets the session's current state, which includes uncommitted changes, from its newest row. If `top` is NULL, it uses
@@ -54,7 +54,7 @@ static void slot_restore(struct slot *slot, const struct row *r)
     slot->batch = r ? r->batch : 0;
     slot->now = slot->committed;
     if (r && (r->deleted || meta_slot_decode(row_value(r), &slot->now) < 0))
-        slot->now = (struct meta_slot_row){0};
+        slot->now = (struct meta_slot_row){};
 }
 
 static bool slots_forget(void *arg, struct session *s)
@@ -141,7 +141,7 @@ int meta_reassert(struct meta *m, uint64_t session, uint64_t inode, uint64_t han
     return 0;
 }
 
-/* --- attachments and workers -------------------------------------------------------------------------------------- */
+/* --- attachments and workers ------------------------------------------------------------------------------------- */
 
 static struct registry *registry_of(struct meta *m, const struct row *r, uint64_t *id)
 {
@@ -171,7 +171,7 @@ static void registry_row_committed(struct meta *m, const struct row *r)
         log_fatal(-ENOMEM, "keep an attachment or worker");
 }
 
-/* --- any row ------------------------------------------------------------------------------------------------------ */
+/* --- any row ----------------------------------------------------------------------------------------------------- */
 
 void row_now(struct meta *m, const struct row *r, const struct row *top)
 {
@@ -235,7 +235,7 @@ void row_committed(struct meta *m, const struct row *r)
         if (!s || session_slot(s, get_be16(r->key + 9), &slot) < 0)
             break;
         if (r->deleted || meta_slot_decode(row_value(r), &slot->committed) < 0)
-            slot->committed = (struct meta_slot_row){0};
+            slot->committed = (struct meta_slot_row){};
         break;
     case META_TABLE_grant:
         if (meta_limit_decode(row_value(r), &limit) < 0)

@@ -10,7 +10,7 @@
 /* The attachment's limit in bytes; 0: it does not evict. */
 static inline uint64_t eviction_limit_of(const struct meta_attachment_row *row)
 {
-    struct attachment_cache cache = {0};
+    struct attachment_cache cache = {};
     if (row->mode != ATTACHMENT_SCRATCH)
         return 0;
     for (struct text left = row->params, name, value; meta_param_next(&left, &name, &value);)

@@ -7,7 +7,7 @@
 #include "base/cleanup.h"
 #include "meta/format/meta_cursor.h"
 
-/* --- tables ------------------------------------------------------------------------------------------------------- */
+/* --- tables ------------------------------------------------------------------------------------------------------ */
 
 static const struct {
     const char *name;
@@ -45,7 +45,7 @@ enum meta_family meta_table_family(enum meta_table table)
     return tables[table].family;
 }
 
-/* --- keys --------------------------------------------------------------------------------------------------------- */
+/* --- keys -------------------------------------------------------------------------------------------------------- */
 
 uint32_t meta_key_inode(uint64_t inode, uint8_t *out)
 {
@@ -143,7 +143,7 @@ bool meta_key_fits(enum meta_table table, struct text key)
     return !tables[table].letter || (uint8_t)key.p[0] == tables[table].letter;
 }
 
-/* --- values: meta_rows.def ---------------------------------------------------------------------------------------- */
+/* --- values: meta_rows.def --------------------------------------------------------------------------------------- */
 
 uint8_t *meta_param_put(uint8_t *p, struct text name, struct text value)
 {
@@ -365,7 +365,7 @@ static uint32_t take_parts(struct cursor *c, uint32_t known)
 #include "meta/format/meta_rows.def"
 // clang-format on
 
-/* --- values with a single field ----------------------------------------------------------------------------------- */
+/* --- values with a single field ---------------------------------------------------------------------------------- */
 
 uint32_t meta_u64_encode(uint64_t fixed, uint8_t *out)
 {

@@ -17,5 +17,5 @@ static inline struct text job_key(uint8_t key[JOB_KEY_BYTES], uint64_t id)
     return (struct text){(char *)key, JOB_KEY_BYTES};
 }
 
-/* The first job with an id above `after`. [R] To walk them: for (struct rec_job j = {0}; meta_job_next(m, j.id, &j);) */
+/* The first job with an id above `after`. [R] To walk them: for (struct rec_job j = {}; meta_job_next(m, j.id, &j);) */
 bool meta_job_next(const struct meta *m, uint64_t after, struct rec_job *ret);

@@ -14,7 +14,7 @@
 static struct meta_slot_row log_of(const struct session *s)
 {
     const struct slot *slot = session_slot_peek(s, s->slot_count);
-    return slot && s->now_open ? slot->now : (struct meta_slot_row){0};
+    return slot && s->now_open ? slot->now : (struct meta_slot_row){};
 }
 
 struct meta_slot_row delegation_log_state(struct run *u, const struct session *s)

@@ -187,7 +187,7 @@ static bool may_remove_name(uint16_t type)
 
 void notice_repeated(const struct run *u)
 {
-    struct lease_change c = {0};
+    struct lease_change c = {};
     u->q->barrier.removes = u->q->barrier.removes_inherited = may_remove_name(u->q->type);
     struct leases *t = change_begin(u, &c, 0);
     if (!t)
@@ -213,7 +213,7 @@ void notice_shown_by(const struct run *u, const struct meta_inode *i, uint64_t s
     struct leases *t = lock(u, &now);
     if (!t)
         return;
-    struct lease_barrier barrier = {0};
+    struct lease_barrier barrier = {};
     leases_grant(t, &barrier, session, lease_key(i), now);
     if (barrier.refused && S_ISDIR(i->mode))
         leases_grant_name(t, session, i->id, TEXT(""), NAME_MOVED, now);

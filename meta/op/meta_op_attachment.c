@@ -24,7 +24,7 @@
 #include "attachment/tier.h"
 #include "attachment/store_usage.h"
 
-/* --- attaching ---------------------------------------------------------------------------------------------------- */
+/* --- attaching --------------------------------------------------------------------------------------------------- */
 
 /* Reads the directory at which a store is to be attached. That directory must be empty, or not exist: then *exists is
  * false. */
@@ -72,7 +72,7 @@ static int check_attachment(const struct run *u, const struct msg_attachment_add
 static int pack_params(const struct wire_list *params, uint8_t *p, uint32_t capacity, struct meta_attachment_row *row)
 {
     uint8_t *at = p;
-    struct attachment_owner row_owner = {0};
+    struct attachment_owner row_owner = {};
     row->param_count = 0;
     rec_for_each (attachment_param, e, params) {
         if (!e.name.n || e.name.n > META_NAME_MAX)
@@ -83,13 +83,13 @@ static int pack_params(const struct wire_list *params, uint8_t *p, uint32_t capa
         if (text_equal(e.name, TEXT(ATTACHMENT_STALENESS)) && parse_staleness_ms(e.value, &ms) < 0)
             return -EINVAL;
         if (attachment_owner_set(&row_owner, e.name, e.value) < 0 || attachment_prefetch_is_bad(e.name, e.value) ||
-            attachment_replicas_set(&(struct attachment_replicas){0}, e.name, e.value) < 0 ||
-            store_prices_set(&(struct store_prices){0}, e.name, e.value) < 0)
+            attachment_replicas_set(&(struct attachment_replicas){}, e.name, e.value) < 0 ||
+            store_prices_set(&(struct store_prices){}, e.name, e.value) < 0)
             return -EINVAL;
-        if (attachment_cache_set(&(struct attachment_cache){0}, e.name, e.value, NULL) < 0 ||
+        if (attachment_cache_set(&(struct attachment_cache){}, e.name, e.value, NULL) < 0 ||
             (text_equal(e.name, TEXT(ATTACHMENT_EVICT)) && row->mode != ATTACHMENT_SCRATCH))
             return -EINVAL;
-        const int r = attachment_writeback_set(&(struct attachment_writeback){0}, e.name, e.value, NULL);
+        const int r = attachment_writeback_set(&(struct attachment_writeback){}, e.name, e.value, NULL);
         if (r < 0 || (r > 0 && !(row->flags & ATTACHMENT_WRITEBACK) && !text_equal(e.name, TEXT("attributes"))))
             return -EINVAL;
         at = meta_param_put(at, e.name, e.value);
@@ -103,7 +103,7 @@ static int pack_params(const struct wire_list *params, uint8_t *p, uint32_t capa
 static bool take_owner(const struct meta_attachment_row *row, struct meta_inode *dir)
 {
     struct text left = row->params, name, value;
-    struct attachment_owner o = {0};
+    struct attachment_owner o = {};
     const struct meta_inode old = *dir;
     while (meta_param_next(&left, &name, &value))
         attachment_owner_set(&o, name, value);
@@ -118,7 +118,7 @@ static bool take_owner(const struct meta_attachment_row *row, struct meta_inode 
 static bool begins_with_trash(const struct meta_attachment_row *row)
 {
     struct text left = row->params, name, value;
-    struct attachment_cache cache = {0};
+    struct attachment_cache cache = {};
     while (meta_param_next(&left, &name, &value))
         (void)attachment_cache_set(&cache, name, value, NULL);
     return row->mode == ATTACHMENT_FS ||
@@ -196,7 +196,7 @@ int op_attachment_add(struct run *u)
     return 0;
 }
 
-/* --- detaching ---------------------------------------------------------------------------------------------------- */
+/* --- detaching --------------------------------------------------------------------------------------------------- */
 
 /* Leaves an empty directory with the rights of the attachment's top. The next attachment at this path takes it over. */
 static void leave_top(struct run *u, struct meta_inode *parent, struct text name, const struct meta_inode *top)
@@ -267,7 +267,7 @@ int op_attachment_remove(struct run *u)
     return 0;
 }
 
-/* --- changing ----------------------------------------------------------------------------------------------------- */
+/* --- changing ---------------------------------------------------------------------------------------------------- */
 
 int op_attachment_set(struct run *u)
 {
@@ -304,7 +304,7 @@ static bool are_for_scratch(const struct wire_list *params)
 static int update_params(struct run *u, const struct msg_attachment_update *msg, uint8_t *p, uint32_t capacity,
                          struct meta_attachment_row *row)
 {
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     struct wire_list all;
     if (msg->flags & ~(uint32_t)(ATTACHMENT_CHECK | ATTACHMENT_WRITABLE | ATTACHMENT_WRITEBACK) ||
         (row->mode == ATTACHMENT_SCRATCH && !are_for_scratch(&msg->params)))
@@ -366,7 +366,7 @@ int op_attachment_update(struct run *u)
     return 0;
 }
 
-/* --- listing ------------------------------------------------------------------------------------------------------ */
+/* --- listing ----------------------------------------------------------------------------------------------------- */
 
 static int list_attachment(struct buf *to, struct buf *params, const struct meta_attachment_row *row)
 {
@@ -393,7 +393,7 @@ static int list_attachment(struct buf *to, struct buf *params, const struct meta
 static int list_shown(struct run *u, struct buf *params, const struct meta_attachment_row *row)
 {
     struct meta_attachment_row shown = *row;
-    struct buf uri cleanup(buf_fini) = {0};
+    struct buf uri cleanup(buf_fini) = {};
     if (row->freeze_state && !(u->q->message.head.flags & OP_KNOWS_FROZEN)) {
         if (buf_printf(&uri, FROZEN_SCHEME_PREFIX TEXT_FMT, TEXT_ARG(row->uri)) < 0)
             return -ENOMEM;
@@ -404,7 +404,7 @@ static int list_shown(struct run *u, struct buf *params, const struct meta_attac
 
 static int list_hidden(struct buf *to, struct buf *params, const struct meta_attachment_row *row)
 {
-    struct buf uri cleanup(buf_fini) = {0}, account cleanup(buf_fini) = {0};
+    struct buf uri cleanup(buf_fini) = {}, account cleanup(buf_fini) = {};
     struct text left = row->params, name, value;
     int r = url_hide(row->uri, &uri);
     while (r == 0 && meta_param_next(&left, &name, &value))
@@ -424,7 +424,7 @@ static int list_hidden(struct buf *to, struct buf *params, const struct meta_att
 int op_attachment_list(struct run *u)
 {
     struct msg_attachment_list_response *a = &u->q->response.attachment_list;
-    struct buf params cleanup(buf_fini) = {0};
+    struct buf params cleanup(buf_fini) = {};
     const struct registry *k = &u->m->attachments;
     uint32_t n = 0;
     int r = 0;
@@ -444,7 +444,7 @@ int op_attachment_list(struct run *u)
     return r;
 }
 
-/* --- workers ------------------------------------------------------------------------------------------------------ */
+/* --- workers ----------------------------------------------------------------------------------------------------- */
 
 /*
  * Removes a worker's row. A temporary worker that has gone leaves no row, so any number of them may come and go. If it

@@ -166,7 +166,7 @@ static int survey_page(struct run *u, struct survey *s, uint64_t wanted)
 
 static int add_span(struct run *u, uint64_t inode)
 {
-    struct buf reader cleanup(buf_fini) = {0};
+    struct buf reader cleanup(buf_fini) = {};
     struct meta_inode i;
     int r = read_inode(u, inode, &i);
     if (r < 0 || !(u->q->message.capability.wants_span || catalog_is_in_data_set(u, &i)) ||

@@ -167,7 +167,7 @@ static int read_entry(struct run *u, const struct meta_inode *i, struct rec_cata
     int r = inline_read(u, i, &data);
     if (r < 0 || (is_inline(i) && data.n != i->size))
         return r == -CV_NOT_PREPARED ? r : 0;
-    struct rec_layout layout = {0};
+    struct rec_layout layout = {};
     if (S_ISREG(i->mode))
         layout_head(u, i, false, &layout);
     *ret = (struct rec_catalog_entry){.parent = i->parent,
@@ -200,7 +200,7 @@ static bool is_readable_object(struct run *u, const struct meta_inode *i)
 /* A file that catalogs have needs a recall before its next change anyway, so leasing a further entry costs no more. */
 int catalog_append_single(struct run *u, const struct meta_inode *i, enum catalog_single_use use, struct wire_list *ret)
 {
-    struct buf record cleanup(buf_fini) = {0};
+    struct buf record cleanup(buf_fini) = {};
     struct rec_catalog_single single = {.attachment = i->attachment};
     if (use == SINGLE_NONE || !is_readable_object(u, i) ||
         (use == SINGLE_READ_ONLY && !read_only(u, i->attachment) && !catalog_has(u, i)))
@@ -274,7 +274,7 @@ static int read_object(struct run *u, uint64_t directory, struct text name, stru
 static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
 {
     struct catalog_path p; /* The struct is not cleared, to save time: a request has hundreds of short paths. */
-    uint8_t bytes[CATALOG_STATE_SIZE] = {0};
+    uint8_t bytes[CATALOG_STATE_SIZE] = {};
     struct rec_catalog_path_state state = {index, key_of(bytes, sizeof(bytes))};
     p.refused = false;
     p.count = 0;
@@ -310,7 +310,7 @@ int op_catalog_renew(struct run *u)
 {
     const struct msg_catalog_renew *msg = &u->q->message.catalog_renew;
     struct msg_catalog_renew_response *a = &u->q->response.catalog_renew;
-    struct directories fresh cleanup(directories_fini) = {0};
+    struct directories fresh cleanup(directories_fini) = {};
     int missing = 0;
     if (msg->directories.count > CATALOG_RENEW_MAX || msg->paths.count > CATALOG_RENEW_MAX)
         return -E2BIG;
@@ -325,7 +325,7 @@ int op_catalog_renew(struct run *u)
             return r;
     }
     int r = missing ?: append_directories(u, &fresh, &a->directories);
-    struct msg_catalog_page_response lease = {0};
+    struct msg_catalog_page_response lease = {};
     if (r == 0)
         catalog_grant(u, &lease);
     a->holder = lease.holder;
@@ -403,7 +403,7 @@ int op_catalog_page(struct run *u)
 {
     const struct msg_catalog_page *msg = &u->q->message.catalog_page;
     struct msg_catalog_page_response *a = &u->q->response.catalog_page;
-    struct directories fresh cleanup(directories_fini) = {0};
+    struct directories fresh cleanup(directories_fini) = {};
     struct meta_inode wanted;
     int missing = 0, r = read_target(u, msg->inode, &wanted);
     if (r == 0 && msg->flags & CATALOG_EXPLAIN) {

@@ -196,7 +196,7 @@ static struct rec_delegation_terms terms(const struct changes_run *t)
         .time_ns = date_of(u),
         .ids_from = t->log.ids_from,
         .ids_to = t->log.ids_to,
-        .epoch = next_epoch(u, &(struct meta_inode){0}),
+        .epoch = next_epoch(u, &(struct meta_inode){}),
         .block_shift = (uint8_t)u->m->options.block_shift,
         .replicas = choose_workers(t),
         .any_user = !u->q->one_user,
@@ -232,7 +232,7 @@ static struct text headrooms(const struct changes_run *t)
     uint8_t *first = t->u->q->data.p + WORKERS_BYTES, *p = first;
     for (uint32_t k = 0; k < t->msg.quotas.n / sizeof(uint64_t); k++) {
         const uint64_t quota = get_le64(t->msg.quotas.p + k * sizeof(uint64_t));
-        p = headroom_put(p, quota, t->hidden[k] ? (struct quota_headroom){0} : quota_headroom(t->u->m, quota));
+        p = headroom_put(p, quota, t->hidden[k] ? (struct quota_headroom){} : quota_headroom(t->u->m, quota));
     }
     if (t->response.quota)
         p = headroom_put(p, t->response.quota, quota_headroom(t->u->m, t->response.quota));

@@ -43,7 +43,7 @@ int op_layout(struct run *u)
     return 0;
 }
 
-/* --- grants ------------------------------------------------------------------------------------------------------- */
+/* --- grants ------------------------------------------------------------------------------------------------------ */
 
 struct grant {
     struct run *u;
@@ -378,7 +378,7 @@ int write_grant_again(struct run *u)
     return grant_fill_response(&g);
 }
 
-/* --- grants of sessions that ended -------------------------------------------------------------------------------- */
+/* --- grants of sessions that ended ------------------------------------------------------------------------------- */
 
 #define FENCE_ROWS 1000u
 
@@ -431,7 +431,7 @@ int inner_fence(struct run *u)
     return 0;
 }
 
-/* --- commits ------------------------------------------------------------------------------------------------------ */
+/* --- commits ----------------------------------------------------------------------------------------------------- */
 
 /* Check that each committed block has a row, with the version and epoch that it was written under. */
 static int lengths_read(struct run *u, const struct meta_inode *i, const struct msg_write_commit *msg)
@@ -605,7 +605,7 @@ int op_write_commit(struct run *u)
         return -CV_STALE_EPOCH;
     if (msg->valid & all && read_only(u, i.attachment))
         return -CV_READ_ONLY_MOUNT;
-    struct text inlined = {0};
+    struct text inlined = {};
     r = commit_read(u, &i, msg);
     if (r == 0 && msg->valid & COMMIT_INLINE)
         r = inline_read(u, &i, &inlined);

@@ -22,7 +22,7 @@
 #include "meta/step/meta_content.h"
 #include "meta/writeback/writeback.h"
 
-/* --- planning ----------------------------------------------------------------------------------------------------- */
+/* --- planning ---------------------------------------------------------------------------------------------------- */
 
 struct plan {
     struct repair_need need;
@@ -93,7 +93,7 @@ static bool plan_row(const struct run *u, const struct meta_inode *i, uint32_t i
     return true;
 }
 
-/* --- the scan ----------------------------------------------------------------------------------------------------- */
+/* --- the scan ---------------------------------------------------------------------------------------------------- */
 
 static uint64_t choose_runner(const struct meta *m, const struct plan *p)
 {
@@ -107,7 +107,7 @@ static uint64_t choose_runner(const struct meta *m, const struct plan *p)
 
 static int list_if_needy(struct run *u, uint64_t inode, uint32_t index, const struct meta_extent *row, void *arg)
 {
-    struct buf writer cleanup(buf_fini) = {0};
+    struct buf writer cleanup(buf_fini) = {};
     struct meta_inode i;
     struct plan p;
     int r = read_inode(u, inode, &i);
@@ -139,7 +139,7 @@ int op_repair_scan(struct run *u)
     return r;
 }
 
-/* --- one block of a batch ----------------------------------------------------------------------------------------- */
+/* --- one block of a batch ---------------------------------------------------------------------------------------- */
 
 struct copied {
     struct meta_inode inode;
@@ -184,7 +184,7 @@ static int copied_put(struct run *u, struct copied *c, bool new_version)
     return 0;
 }
 
-/* --- copy_begin --------------------------------------------------------------------------------------------------- */
+/* --- copy_begin -------------------------------------------------------------------------------------------------- */
 
 /* Pauses the file's writers, and returns whether all have given up their write lease. Those that have not are sent a
  * notice. */
@@ -239,7 +239,7 @@ int op_copy_begin(struct run *u)
     return u->q->changed ? 0 : r;
 }
 
-/* --- copy_end ----------------------------------------------------------------------------------------------------- */
+/* --- copy_end ---------------------------------------------------------------------------------------------------- */
 
 static bool keeps_replica(const struct meta *m, const struct copied *c, uint64_t worker)
 {
@@ -330,7 +330,7 @@ int op_copy_end(struct run *u)
     return u->q->changed ? 0 : r;
 }
 
-/* --- accepting a stale replica, as the last resort ---------------------------------------------------------------- */
+/* --- accepting a stale replica, as the last resort --------------------------------------------------------------- */
 
 /*
  * Makes a stale replica the block's only one. The block keeps its length, so bytes that the replica lacks at its end

@@ -58,7 +58,7 @@ int op_worker_duty(struct run *u)
     return 0;
 }
 
-/* --- the blocks of a worker --------------------------------------------------------------------------------------- */
+/* --- the blocks of a worker -------------------------------------------------------------------------------------- */
 
 static int list_if_held(struct run *u, struct text key, struct text value, uint32_t *count)
 {
@@ -75,7 +75,7 @@ static int list_if_held(struct run *u, struct text key, struct text value, uint3
 int op_worker_blocks(struct run *u)
 {
     static const uint8_t first[EXTENT_KEY_BYTES];
-    struct text from = u->q->message.worker_blocks.from, key = {0}, value;
+    struct text from = u->q->message.worker_blocks.from, key = {}, value;
     struct buf *data = &u->q->data;
     uint32_t page = (uint32_t)bound(master_drain_rows), count = 0;
     struct scan s;
@@ -135,7 +135,7 @@ static int check_stop(struct run *u, uint64_t inode, uint32_t index, const struc
 int op_stop_check(struct run *u)
 {
     const struct msg_stop_check *msg = &u->q->message.stop_check;
-    struct msg_stop_check_response a = {0};
+    struct msg_stop_check_response a = {};
     struct rec_block_id at = {msg->inode, msg->index};
     int r = is_root(&u->q->caller) ? extents_page(u, &at, false, (uint32_t)bound(master_repair_rows), check_stop, &a)
                                    : -EPERM;

@@ -227,7 +227,7 @@ int op_forget_scan(struct run *u)
     struct msg_forget_scan_response *a = &u->q->response.forget_scan;
     struct visit v = {u};
     struct scan s;
-    struct text k, value, last = {0};
+    struct text k, value, last = {};
     uint8_t key[META_KEY_MAX];
     char name[META_NAME_MAX];
     uint32_t count = 0;
@@ -369,7 +369,7 @@ int op_forget(struct run *u)
     struct msg_forget_response *a = &u->q->response.forget;
     struct visit v = {u};
     struct meta_inode i;
-    struct plan p = {0};
+    struct plan p = {};
     uint32_t k = 0, in_directory = 0;
     if (!is_root(&u->q->caller))
         return -EPERM;

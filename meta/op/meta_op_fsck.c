@@ -33,7 +33,7 @@ static struct text name_in(struct text key)
     return key.n > 8 ? (struct text){key.p + 8, key.n - 8} : TEXT("");
 }
 
-/* --- one directory ------------------------------------------------------------------------------------------------ */
+/* --- one directory ----------------------------------------------------------------------------------------------- */
 
 static void compare_name(struct page *p, const struct rec_fsck_row *row, struct text value)
 {
@@ -70,7 +70,7 @@ static int take_entry(struct page *p, struct text value)
     return r < 0 ? r : add_row(p, &row);
 }
 
-/* --- whole tables ------------------------------------------------------------------------------------------------- */
+/* --- whole tables ------------------------------------------------------------------------------------------------ */
 
 static int take_name(struct page *p, struct text value)
 {
@@ -87,7 +87,7 @@ static int take_name(struct page *p, struct text value)
 
 static int take_inode(struct page *p, struct text value)
 {
-    struct rec_fsck_row row = {0};
+    struct rec_fsck_row row = {};
     int r = fsck_judge_inode(p->u, get_be64(p->key), value, &row);
     return r < 0 ? r : add_row(p, &row);
 }

@@ -793,7 +793,7 @@ int inner_import(struct run *u)
     return 0;
 }
 
-/* --- sweeping names that the store has lost ----------------------------------------------------------------------- */
+/* --- sweeping names that the store has lost ---------------------------------------------------------------------- */
 
 static bool may_sweep(const struct import *m, const struct meta_inode *i)
 {

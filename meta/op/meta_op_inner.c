@@ -16,7 +16,7 @@
 #define PURGE_PAGE  64u
 #define PURGE_NAMES 250u
 
-/* --- sessions ----------------------------------------------------------------------------------------------------- */
+/* --- sessions ---------------------------------------------------------------------------------------------------- */
 
 int op_session_open(struct run *u)
 {
@@ -95,7 +95,7 @@ int inner_end_session(struct run *u)
     return end_session(u, u->q->arg);
 }
 
-/* --- formatting, restores and ids --------------------------------------------------------------------------------- */
+/* --- formatting, restores and ids -------------------------------------------------------------------------------- */
 
 int inner_format(struct run *u)
 {
@@ -155,7 +155,7 @@ int inner_grant(struct run *u)
     return r;
 }
 
-/* --- orphans ------------------------------------------------------------------------------------------------------ */
+/* --- orphans ----------------------------------------------------------------------------------------------------- */
 
 /* Find orphans nobody holds open, a page at a time. */
 static int purge_walk(struct run *u)
@@ -211,7 +211,7 @@ static int purge_content(struct run *u, const struct meta_inode *i, bool remove,
     if (i->flags & INODE_HAS_EXTENTS)
         r = purge_rows(u, META_TABLE_extent, key_of(key, meta_key_inode(i->id, key)), remove, left);
     if (r == 0 && i->xattr_count)
-        r = purge_rows(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, (struct text){0}, key)), remove, left);
+        r = purge_rows(u, META_TABLE_xattr, key_of(key, meta_key_xattr(i->id, (struct text){}, key)), remove, left);
     uint32_t prefix_n = writeback_leftovers(u, i, key);
     if (r == 0 && prefix_n)
         r = purge_rows(u, META_TABLE_writeback, key_of(key, prefix_n), remove, left);
@@ -232,7 +232,7 @@ static void purge_inode(struct run *u, const struct meta_inode *i)
     m->now.orphans--;
 }
 
-/* --- detached directories that still have names ------------------------------------------------------------------- */
+/* --- detached directories that still have names ------------------------------------------------------------------ */
 
 struct purge_step {
     uint32_t names;
@@ -259,7 +259,7 @@ static int purge_names(struct run *u, const struct meta_inode *dir, bool remove,
     struct meta_dentry d;
     struct meta_inode child;
     int missing = 0;
-    *step = (struct purge_step){0};
+    *step = (struct purge_step){};
     struct text from = bookmark_get(&u->m->bookmarks, dir->id);
     /* Cut the bookmark to one name, since remove_below may have left a whole path. */
     from.n = min(from.n, (uint32_t)META_NAME_MAX);
@@ -275,7 +275,7 @@ static int purge_names(struct run *u, const struct meta_inode *dir, bool remove,
         if (r == -CV_NOT_PREPARED)
             missing = r;
         if (r == -ENOENT)
-            child = (struct meta_inode){0}; /* a dangling name is damage, but has to be removed too */
+            child = (struct meta_inode){}; /* a dangling name is damage, but has to be removed too */
         if (r == -CV_NOT_PREPARED || r == -ENOENT)
             r = 0;
         if (r == 0 && remove)

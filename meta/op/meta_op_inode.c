@@ -82,7 +82,7 @@ int op_statfs(struct run *u)
     return store_statfs(u, u->q->message.statfs.inode, a) ?: quota_statfs(u, u->q->message.statfs.inode, a);
 }
 
-/* --- setattr ------------------------------------------------------------------------------------------------------ */
+/* --- setattr ----------------------------------------------------------------------------------------------------- */
 
 static int check_size(struct run *u, const struct msg_setattr *msg, const struct meta_inode *i)
 {
@@ -253,7 +253,7 @@ int op_accessed(struct run *u)
     r = r ? r : put_reserve_ops(u, count);
     if (r < 0)
         return r;
-    struct catalog_atimes news = {0};
+    struct catalog_atimes news = {};
     rec_for_each (access_time, t, &msg->times) {
         int64_t atime_ns = (int64_t)min(t.atime_ns, date_of(u));
         if (read_accessed(u, t.inode, &i) == 0 && atime_moves(u, &i, atime_ns, msg->strict)) {
@@ -275,7 +275,7 @@ int op_setattr(struct run *u)
     const struct meta_caller *c = &u->q->caller;
     uint32_t v = msg->valid;
     struct meta_inode i;
-    struct truncation truncation = {0};
+    struct truncation truncation = {};
     if (v & ~(uint32_t)SETATTR_ALL)
         return -EINVAL;
     int r = read_target(u, msg->inode, &i);

@@ -106,7 +106,7 @@ static int check_new(struct run *u, struct change *c)
     }
     for (c->job.id = last + 1; read_job(u, c->job.id, &newest) != -ENOENT; c->job.id++, own++)
         open++;
-    for (struct rec_job j = {0};
+    for (struct rec_job j = {};
          c->forget_count < FORGET_MAX && (crowded || ended >= bound(meta_jobs_ended)) && meta_job_next(u->m, j.id, &j);)
         if (job_has_ended(&j) && read_job(u, j.id, &newest) == 0 && job_has_ended(&newest)) {
             c->forget[c->forget_count++] = j.id;
@@ -164,7 +164,7 @@ static uint32_t drop_old(struct run *u, const struct change *c, bool only_count)
 int op_job_put(struct run *u)
 {
     const struct msg_job_put *msg = &u->q->message.job_put;
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     struct change c = {.job = msg->job};
     uint8_t key[PAGE_KEY_BYTES];
     struct meta_caller user = {.uid = c.job.uid, .gid = c.job.gid};
@@ -202,8 +202,8 @@ int op_job_list(struct run *u)
         if ((msg->active && !job_needs_driver(&j)) || (u->q->rights.subtree && !is_of_key(u, &j)))
             continue;
         if (msg->active || !is_owner(u, &j)) { /* omit the details, which hold names of files */
-            j.cursor_name = j.reason = (struct text){0};
-            j.uploads = (struct wire_list){0};
+            j.cursor_name = j.reason = (struct text){};
+            j.uploads = (struct wire_list){};
         }
         r = rec_job_append(&u->q->data, &j);
         count++;

@@ -54,8 +54,8 @@ static int read_layout(struct listing *l, const struct meta_inode *i, struct buf
 {
     struct meta_request *q = l->u->q;
     const struct buf entries = q->data;
-    struct rec_layout layout = {0};
-    q->data = (struct buf){0};
+    struct rec_layout layout = {};
+    q->data = (struct buf){};
     l->scans += (i->flags & INODE_HAS_EXTENTS) != 0;
     int r = layout_read(l->u, i, 0, EXTENTS_MAX, false, &layout);
     if (r == 0 && !layout.next_block && !layout.inline_data.n)
@@ -98,7 +98,7 @@ static int list_entry_add(struct listing *l, struct text name, uint64_t child, u
     used_note(&l->u->m->forgetting.used, child);
     if (l->attrs) {
         char tag[META_ETAG_MAX];
-        struct buf layout cleanup(buf_fini) = {0};
+        struct buf layout cleanup(buf_fini) = {};
         int r = read_inode(l->u, child, &i);
         if (r == 0 && l->early)
             l->doubtful |= i.flags & INODE_UNCHECKED || !fresh_left_ns(l->u, l->early, child);
@@ -244,7 +244,7 @@ int op_readdir(struct run *u)
     const struct msg_readdir *msg = &u->q->message.readdir;
     struct msg_readdir_response *a = &u->q->response.readdir;
     struct meta_inode dir;
-    struct buf due cleanup(buf_fini) = {0};
+    struct buf due cleanup(buf_fini) = {};
     struct listing l = {
         .u = u,
         .dir = &dir,

@@ -133,7 +133,7 @@ int op_walk(struct run *u)
     return 0;
 }
 
-/* --- creating names ----------------------------------------------------------------------------------------------- */
+/* --- creating names ---------------------------------------------------------------------------------------------- */
 
 static int make_here(struct run *u, struct meta_inode *dir, const struct new_node *n, struct meta_inode *ret)
 {
@@ -153,7 +153,7 @@ static int make_here(struct run *u, struct meta_inode *dir, const struct new_nod
 static int make_node(struct run *u, uint64_t parent, const struct new_node *n, enum redo_kind kind,
                      struct rec_attr *attr, struct rec_attr *parent_attr)
 {
-    struct meta_inode dir, i, vacant = {0};
+    struct meta_inode dir, i, vacant = {};
     int r = read_new_name(u, parent, n->name, &dir);
     if (r == 0 && S_ISDIR(n->mode) && dir.nlink >= META_NLINK_MAX)
         r = -EMLINK;

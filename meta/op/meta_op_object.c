@@ -101,7 +101,7 @@ void object_record_put(struct run *u, struct meta_inode *i, struct text record, 
 /* Would the file's next upload inherit the headers of an object? 1 or 0. */
 static int inherits_headers(struct run *u, const struct meta_inode *i)
 {
-    struct meta_writeback_row row = {0};
+    struct meta_writeback_row row = {};
     if (!S_ISREG(i->mode) || !i->nlink || !writeback_has_place(u, i) || !origin_is_bucket(u, i->attachment))
         return 0;
     int r = i->writeback_due_ns ? writeback_row_read(u, i, &row) : 0;
@@ -164,7 +164,7 @@ static int query_bucket(struct run *u, const struct meta_inode *i)
 static int take_description(struct run *u, struct meta_inode *i, struct text old, bool had)
 {
     const struct meta_described *d = &u->q->described;
-    struct buf tagged cleanup(buf_fini) = {0}, merged cleanup(buf_fini) = {0};
+    struct buf tagged cleanup(buf_fini) = {}, merged cleanup(buf_fini) = {};
     int r = old.n ? object_record_with_tags(old, wants_tags(u->q) ? d->record : old, &tagged) : 0;
     if (r == 0)
         r = object_record_with_xattrs(old.n ? key_of(tagged.p, (uint32_t)tagged.n) : d->record, d->record,
@@ -280,7 +280,7 @@ static int may_read_page(struct run *u, const struct meta_inode *top)
         return -EOPNOTSUPP;
     for (uint32_t n = 0, mark = texts_mark(u); n < page->directory_count; n++) {
         const struct meta_page_directory *d = &page->directories[n];
-        struct meta_inode i = {0};
+        struct meta_inode i = {};
         int r = d->depth < PAGE_DEPTH_MAX ? read_page_directory(u, owner, &levels[d->depth - 1], d, &i) : -EOPNOTSUPP;
         if (r == -CV_NOT_PREPARED)
             missing = r;

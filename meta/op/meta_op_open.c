@@ -132,7 +132,7 @@ static int open_without_handle(struct run *u, const struct meta_inode *i)
 {
     struct msg_open_response *a = &u->q->response.open;
     /* Clear the layout, because it points into the request's buffer `data`, which the next call overwrites. */
-    a->layout = (struct rec_layout){0};
+    a->layout = (struct rec_layout){};
     int r = catalog_append_single(u, i, u->q->message.open.single, &a->single);
     if (a->single.count) {
         attr_fill(u, &a->attr, i);
@@ -146,7 +146,7 @@ int op_open(struct run *u)
     const struct msg_open *msg = &u->q->message.open;
     struct msg_open_response *a = &u->q->response.open;
     struct meta_inode i;
-    struct truncation truncation = {0};
+    struct truncation truncation = {};
     int r = read_target(u, msg->inode, &i);
     if (r == 0)
         r = check_open(u, &i, msg->flags & ~(uint32_t)O_CREAT);
@@ -228,7 +228,7 @@ int op_create(struct run *u)
     const struct msg_create *msg = &u->q->message.create;
     struct msg_create_response *a = &u->q->response.create;
     struct meta_inode dir, i;
-    struct truncation truncation = {0};
+    struct truncation truncation = {};
     int r = msg->flags & OPEN_UNNAMED ? read_unnamed(u, msg, &dir) : read_new_name(u, msg->parent, msg->name, &dir);
     bool exists = r == -EEXIST && !(msg->flags & O_EXCL) && !u->logged;
     if (exists)
@@ -280,7 +280,7 @@ int op_close(struct run *u)
     return 0;
 }
 
-/* --- handles of an earlier leader --------------------------------------------------------------------------------- */
+/* --- handles of an earlier leader -------------------------------------------------------------------------------- */
 
 #define REASSERT_MAX 4096u /* the most handles in one message, since the apply thread's other work waits */
 

@@ -129,7 +129,7 @@ int op_object(struct run *u)
     return 0;
 }
 
-/* --- obsolete blocks ---------------------------------------------------------------------------------------------- */
+/* --- obsolete blocks --------------------------------------------------------------------------------------------- */
 
 /* Does a worker's version or epoch (`held`) come from the part of the log that a restore has discarded? It does if it
  * is from before the restore, and newer than the one in our rows (`known`). */
@@ -214,7 +214,7 @@ int op_blocks_check(struct run *u)
     int missing = 0;
     if (msg->blocks.count > CHECK_BLOCKS_MAX)
         return -E2BIG;
-    struct buf unreported cleanup(buf_fini) = {0};
+    struct buf unreported cleanup(buf_fini) = {};
     if (delegation_unreported_ids(u, &unreported) < 0)
         return -ENOMEM;
     rec_for_each (held_block, h, &msg->blocks) {

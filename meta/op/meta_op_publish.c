@@ -230,7 +230,7 @@ static void take_rights(struct publishing *p, const struct meta_inode *model)
         i->mtime_ns = model->mtime_ns;
         i->atime_ns = model->atime_ns;
     }
-    copy_xattrs(p, model, &(uint64_t){0}, true);
+    copy_xattrs(p, model, &(uint64_t){}, true);
     writeback_xattr_change_put(p->u, i, &p->xattr_changes);
 }
 
@@ -395,7 +395,7 @@ static int read_all(struct publishing *p)
     const struct msg_publish *msg = p->msg;
     int r = msg->inode ? read_draft(p) : 0;
     if (r == 0 && msg->source && (r = read_target(u, msg->source, &p->source)) == -ESTALE) {
-        p->source = (struct meta_inode){0};
+        p->source = (struct meta_inode){};
         r = 0;
     }
     if (r < 0 || (r = read_place(p)) < 0 || (r = check_link(p)) < 0)

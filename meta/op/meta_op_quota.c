@@ -311,7 +311,7 @@ int inner_quota_walk(struct run *u)
         return r == -ENODATA ? 0 : r;
     r = read_inode(u, id, &w.dir);
     if (is_damage(r))
-        w.dir = (struct meta_inode){0};
+        w.dir = (struct meta_inode){};
     else if (r < 0)
         return r;
     r = quota_on(u->m, &w.dir) && id != META_ROOT ? read_inode(u, w.dir.parent, &w.above) : -ENOENT;

@@ -61,7 +61,7 @@ static int check_same(struct run *u, const struct meta_inode *i, const struct ms
 static int check_implicit(struct run *u, const struct meta_inode *i)
 {
     char bytes[META_ETAG_MAX];
-    struct text tag = {0};
+    struct text tag = {};
     int r = read_object_tag(u, i, bytes, &tag);
     const bool is_going = writeback_is_kept_parent(u, i) && writeback_has_intent(i);
     const bool implicit = tag.n ? text_equal(tag, TEXT(TAG_IMPLICIT)) : is_going || writeback_is_implied(u, i);

@@ -56,7 +56,7 @@ static bool is_copy(const struct run *u, const struct meta_inode *i)
     return has_ufs(u, i->attachment) && read_only(u, i->attachment) && !(i->flags & INODE_DIRTY);
 }
 
-/* --- single rows -------------------------------------------------------------------------------------------------- */
+/* --- single rows ------------------------------------------------------------------------------------------------- */
 
 static void forget_in_tree(struct tree *t, uint64_t id)
 {
@@ -160,7 +160,7 @@ static void list_orphan(struct repair *p)
         purge_wanted(m, p->inode.id);
 }
 
-/* --- rows of an inode that is gone -------------------------------------------------------------------------------- */
+/* --- rows of an inode that is gone ------------------------------------------------------------------------------- */
 
 /* Read the rows with this prefix, or with `remove` remove them. */
 static int leftover_rows(struct run *u, enum meta_table table, struct text prefix, bool remove)
@@ -224,7 +224,7 @@ static int repair_keyed(struct run *u, const struct fsck_keyed *keyed, struct te
     return 0;
 }
 
-/* --- inodes without a name ---------------------------------------------------------------------------------------- */
+/* --- inodes without a name --------------------------------------------------------------------------------------- */
 
 /* Do the directories above the inode still lead to the root? 1 or 0. */
 static int has_home(struct repair *p)
@@ -278,7 +278,7 @@ static int adopt(struct repair *p)
     return 0;
 }
 
-/* --- the request -------------------------------------------------------------------------------------------------- */
+/* --- the request ------------------------------------------------------------------------------------------------- */
 
 static int read_named(struct repair *p)
 {

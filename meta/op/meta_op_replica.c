@@ -22,7 +22,7 @@ static void notify_readers(struct run *u, struct meta_inode *i, bool first_has_c
         notice_inode(u, i);
 }
 
-/* --- clients ------------------------------------------------------------------------------------------------------ */
+/* --- clients ----------------------------------------------------------------------------------------------------- */
 
 struct marking {
     struct run *u;
@@ -160,7 +160,7 @@ int op_replica_stale(struct run *u)
     return 0;
 }
 
-/* --- workers ------------------------------------------------------------------------------------------------------ */
+/* --- workers ----------------------------------------------------------------------------------------------------- */
 
 static bool another_is_up(const struct meta *m, const struct meta_extent *row, uint64_t worker)
 {
@@ -234,7 +234,7 @@ int op_replica_report(struct run *u)
     return r < 0 ? r : take_reports(u, true);
 }
 
-/* --- after a restore ---------------------------------------------------------------------------------------------- */
+/* --- after a restore --------------------------------------------------------------------------------------------- */
 
 /*
  * Does a replica that was found after a restore have the content of this version of the block? Not if an earlier
@@ -319,7 +319,7 @@ int op_replica_found(struct run *u)
     return r < 0 ? r : take_all_found(u, true);
 }
 
-/* --- the blocks that a worker should have ------------------------------------------------------------------------- */
+/* --- the blocks that a worker should have ------------------------------------------------------------------------ */
 
 struct listing {
     uint32_t count;
@@ -343,7 +343,7 @@ int op_replica_list(struct run *u)
 {
     const struct msg_replica_list *msg = &u->q->message.replica_list;
     struct rec_block_id at = {msg->inode, msg->index};
-    struct listing l = {0};
+    struct listing l = {};
     int r = extents_page(u, &at, false, (uint32_t)bound(master_repair_rows), list_if_held, &l);
     u->q->response.replica_list =
         (struct msg_replica_list_response){wire_list_of(&u->q->data, l.count), at.inode, at.index};

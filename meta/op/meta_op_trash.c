@@ -117,7 +117,7 @@ int op_trash_list(struct run *u)
     for (uint32_t k = 0; r == 0 && k < p.count; k++) {
         const struct entry *e = &p.entries[k];
         struct rec_trash_entry shown = {
-            {0}, e->removed_ns, id_shown(&u->q->rights, ID_USER, e->row.removed_by), e->row.parent, e->row.name};
+            {}, e->removed_ns, id_shown(&u->q->rights, ID_USER, e->row.removed_by), e->row.parent, e->row.name};
         a->next_ns = p.count == TRASH_PAGE ? e->removed_ns + 1 : 0;
         int held = subtree_holds(u, e->row.parent);
         r = min(held, 0);

@@ -175,7 +175,7 @@ int op_listxattr(struct run *u)
     u->q->response.listxattr.names = key_of(names->p, (uint32_t)names->n);
     if (r < 0 || !i.xattr_count)
         return r;
-    r = scan_init(&s, u, META_TABLE_xattr, key_of(key, meta_key_xattr(id, (struct text){0}, key)), 9, 512, true);
+    r = scan_init(&s, u, META_TABLE_xattr, key_of(key, meta_key_xattr(id, (struct text){}, key)), 9, 512, true);
     while (r == 0 && (r = scan_next(&s, &k, &value)) == 0) {
         struct text name = {k.p + 9, k.n - 9};
         enum name_space space;
@@ -253,7 +253,7 @@ int op_setxattr(struct run *u)
         return -ENODATA;
     if (!has && i.xattr_name_bytes + msg->name.n + 1 > META_XATTR_MAX)
         return -ENOSPC;
-    struct change change cleanup(change_fini) = {0};
+    struct change change cleanup(change_fini) = {};
     const bool is_same = has && !object && text_equal(old, msg->value);
     r = object    ? object_record_check(u, &i, msg->value)
         : is_same ? 0
@@ -295,9 +295,9 @@ int op_removexattr(struct run *u)
     struct text old;
     uint8_t key[META_KEY_MAX];
     if (acl_kind_of(msg->name))
-        return set_acl(u, msg->inode, acl_kind_of(msg->name), (struct text){0});
+        return set_acl(u, msg->inode, acl_kind_of(msg->name), (struct text){});
     int r = read_xattr(u, msg->inode, msg->name, true, &i, &old);
-    struct change change cleanup(change_fini) = {0};
+    struct change change cleanup(change_fini) = {};
     if (r == 0 && !is_object(msg->name))
         r = change_read(u, &i, msg->name, &old, NULL, &change);
     if (r < 0 || (r = vacant_revive(u, &i)) < 0 || u->dry)

@@ -115,7 +115,7 @@ static int repeat_response(struct run *u)
     return r;
 }
 
-/* --- session and slot --------------------------------------------------------------------------------------------- */
+/* --- session and slot -------------------------------------------------------------------------------------------- */
 
 static int read_session(struct run *u, uint64_t id, struct session **ret)
 {
@@ -256,7 +256,7 @@ static void run_begin(struct run *u)
     q->acks = 0;
     q->attachment = 0;
     q->data.n = 0;
-    q->provision = (struct rec_provision){0};
+    q->provision = (struct rec_provision){};
     q->barrier = (struct lease_barrier){.called = {q->barrier.called.p, 0, q->barrier.called.capacity}};
     memset(&q->response, 0, sizeof(q->response));
 }
@@ -301,7 +301,7 @@ static bool skips_install(const struct meta *m, const struct meta_request *q)
            (is_part_of_bulk_read(q) && tree_is_full(&m->tree) && hash_u64(q->as_of_ns) % INSTALLS_EVERY);
 }
 
-/* --- entry points ------------------------------------------------------------------------------------------------- */
+/* --- entry points ------------------------------------------------------------------------------------------------ */
 
 int meta_read(const struct meta *m, struct meta_request *q)
 {

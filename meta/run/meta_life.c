@@ -15,7 +15,7 @@
 
 static struct meta_options options_of(const struct meta_options *o)
 {
-    struct meta_options r = o ? *o : (struct meta_options){0};
+    struct meta_options r = o ? *o : (struct meta_options){};
     r.memory_bytes = r.memory_bytes ? min(r.memory_bytes, 32ull << 30) : 1ull << 30;
     r.whole_dir_names = r.whole_dir_names ? min(r.whole_dir_names, META_NEEDS_MAX / 2u) : 1000;
     r.id_grant = r.id_grant ? r.id_grant : 1u << 20;
@@ -29,7 +29,7 @@ static struct meta_options options_of(const struct meta_options *o)
     return r;
 }
 
-/* --- loading ------------------------------------------------------------------------------------------------------ */
+/* --- loading ----------------------------------------------------------------------------------------------------- */
 
 struct load {
     struct meta *m;
@@ -65,7 +65,7 @@ static int load_table(struct meta *m, const struct meta_base *base, enum meta_ta
 static int load_root(struct meta *m, const struct meta_base *base)
 {
     uint8_t key[META_KEY_MAX];
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     struct meta_inode i;
     int r = base->get(base->context, META_FAMILY_inode, key_of(key, meta_key_inode(META_ROOT, key)), false, &value);
     if (r < 0)
@@ -83,7 +83,7 @@ static int load_root(struct meta *m, const struct meta_base *base)
 static int load(struct meta *m, const struct meta_base *base)
 {
     uint8_t key[META_KEY_MAX];
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     int r = base->get(base->context, META_FAMILY_small, key_of(key, meta_key_state(key)), false, &value);
     if (r == -ENOENT)
         return 0; /* nothing was ever written */
@@ -193,7 +193,7 @@ struct meta *meta_free(struct meta *m)
     return NULL;
 }
 
-/* --- leading and following ---------------------------------------------------------------------------------------- */
+/* --- leading and following --------------------------------------------------------------------------------------- */
 
 static bool handles_forget(void *arg, struct session *s)
 {
@@ -207,7 +207,7 @@ void meta_follow(struct meta *m)
 {
     m->leading = m->purge_allowed = m->space_first = m->purge_scan = false;
     m->purge_count = 0;
-    m->trash = (struct trash_state){0};
+    m->trash = (struct trash_state){};
     used_fini(&m->forgetting.used);
     used_fini(&m->forgetting.shown);
     mounted_fini(&m->forgetting.mounted);
@@ -244,7 +244,7 @@ void meta_lead(struct meta *m, uint32_t epoch)
     m->inherited_ns = m->time_ns;
     m->quotas.walking = m->quotas.all.count > 0;
     m->quotas.walk_from = 0;
-    m->migration = (struct migration){0};
+    m->migration = (struct migration){};
     session_forget_reported(&m->sessions);
     session_each(&m->sessions, expect_locks, &m->locks);
     m->inherited_ids = m->next_id = m->id_requested = max(m->id_limit, (uint64_t)META_FIRST_ID);
@@ -323,7 +323,7 @@ bool meta_next_inner(struct meta *m, struct meta_request *q)
     return m->quotas.walking;
 }
 
-/* --- rotating the delta ------------------------------------------------------------------------------------------- */
+/* --- rotating the delta ------------------------------------------------------------------------------------------ */
 
 struct meta_delta_load meta_delta_load(const struct meta *m)
 {
@@ -357,7 +357,7 @@ void meta_delta_written(struct meta *m, struct meta_delta *d)
     m->generation++;
 }
 
-/* --- figures ------------------------------------------------------------------------------------------------------ */
+/* --- figures ----------------------------------------------------------------------------------------------------- */
 
 bool meta_is_formatted(const struct meta *m)
 {

@@ -119,7 +119,7 @@ int meta_response_encode(const struct meta_request *q, struct buf *b)
     return d ? wire_encode(d, &q->response, b) : 0;
 }
 
-/* --- fetching ----------------------------------------------------------------------------------------------------- */
+/* --- fetching ---------------------------------------------------------------------------------------------------- */
 
 static int fetch_row(const struct meta_base *base, struct meta_request *q, struct meta_need *n, bool memory)
 {
@@ -304,7 +304,7 @@ int meta_fetch(const struct meta_base *base, struct meta_request *q, bool memory
     return missing;
 }
 
-/* --- installing fetched rows in the tree -------------------------------------------------------------------------- */
+/* --- installing fetched rows in the tree ------------------------------------------------------------------------- */
 
 static void install_inode(struct meta *m, struct text key, const struct meta_need *n, struct text value)
 {
@@ -321,7 +321,7 @@ static void install_inode(struct meta *m, struct text key, const struct meta_nee
 
 static void install_name(struct meta *m, struct text key, const struct meta_need *n, struct text value)
 {
-    struct meta_dentry d = {0};
+    struct meta_dentry d = {};
     uint64_t parent = get_be64(key.p);
     struct text name = {key.p + 8, key.n - 8};
     uint32_t hash = row_hash(META_TABLE_dentry, key);
@@ -344,7 +344,7 @@ static void install_directory(struct meta *m, struct meta_request *q, uint64_t i
     uint8_t key[META_KEY_MAX];
     struct text k, value;
     struct meta_dentry e;
-    int r = scan_init(&s, &u, META_TABLE_dentry, key_of(key, meta_key_dentry(id, (struct text){0}, key)), 8, 0, false);
+    int r = scan_init(&s, &u, META_TABLE_dentry, key_of(key, meta_key_dentry(id, (struct text){}, key)), 8, 0, false);
     tree_set_complete(&m->tree, id, true);
     while (r == 0 && (r = scan_next(&s, &k, &value)) == 0) {
         struct text name = {k.p + 8, k.n - 8};

@@ -102,7 +102,7 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
         ret->flags |= LAYOUT_COUNTED;
 }
 
-/* --- allocated bytes ---------------------------------------------------------------------------------------------- */
+/* --- allocated bytes --------------------------------------------------------------------------------------------- */
 
 /* Starts to keep the file's allocated bytes as the sum of its extent rows. It does nothing if the file already has such
  * rows, or has content in its store: unwritten blocks of that content have no row, so the sum would miss them. */
@@ -120,7 +120,7 @@ void content_recount(struct meta_inode *i, const struct meta_extent *before, con
         i->allocated += (uint64_t)(after->valid_length - after->holes) - (before->valid_length - before->holes);
 }
 
-/* --- rows --------------------------------------------------------------------------------------------------------- */
+/* --- rows -------------------------------------------------------------------------------------------------------- */
 
 int extent_read(struct run *u, uint64_t inode, uint32_t block, struct meta_extent *ret)
 {
@@ -192,7 +192,7 @@ int extents_page(struct run *u, struct rec_block_id *at, bool one_file, uint32_t
     }
     scan_fini(&s);
     if (r == -ENODATA)
-        *at = (struct rec_block_id){0};
+        *at = (struct rec_block_id){};
     return r < 0 && r != -ENODATA ? r : missing;
 }
 
@@ -261,7 +261,7 @@ int layout_read(struct run *u, const struct meta_inode *i, uint32_t first, uint3
     return !data.n && i->flags & INODE_HAS_EXTENTS ? extents_read(u, i->id, first, most, ret) : 0;
 }
 
-/* --- truncation --------------------------------------------------------------------------------------------------- */
+/* --- truncation -------------------------------------------------------------------------------------------------- */
 
 /* Count the rows after the new end, or with `remove` remove them. */
 static int truncate_rows(struct run *u, const struct meta_inode *i, struct truncation *c, bool remove)
@@ -396,7 +396,7 @@ void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, u
     put_op(u, REDO_truncate, i->id, c->size, keeps_epoch ? 0 : i->epoch);
 }
 
-/* --- shared ------------------------------------------------------------------------------------------------------- */
+/* --- shared ------------------------------------------------------------------------------------------------------ */
 
 void content_changed(struct run *u, struct meta_inode *i)
 {

@@ -201,7 +201,7 @@ int require_date(struct run *u, const struct meta_inode *i)
 {
     if (!may_request(u, i) || !is_due_on_path(u, i))
         return 0;
-    struct buf due cleanup(buf_fini) = {0};
+    struct buf due cleanup(buf_fini) = {};
     const enum date_budget budget = read_only(u, i->attachment) || is_top(u, i) ? DATE_READ_PATH : DATE_WRITE_PATH;
     return add_due(u, &due, i, budget) ?: request_dates(u, i, &due, QUESTION_THIS_DATE);
 }
@@ -379,7 +379,7 @@ int date_import(struct run *u, struct text results)
     const struct dated_directory *all = (const void *)results.p;
     int missing = 0;
     for (uint32_t k = 0; k < count; k++, texts_release(u, mark))
-        if (read_result(u, &all[k], &(struct meta_inode){0}) == -CV_NOT_PREPARED)
+        if (read_result(u, &all[k], &(struct meta_inode){}) == -CV_NOT_PREPARED)
             missing = -CV_NOT_PREPARED;
     if (missing || u->dry)
         return missing;
@@ -433,7 +433,7 @@ static void follow_dated(const struct run *u, struct meta_inode *dir, struct dat
 
 bool date_follow(const struct run *u, struct meta_inode *dir, struct date_news news)
 {
-    const struct directory_date *listed = news.listed ?: &(const struct directory_date){0};
+    const struct directory_date *listed = news.listed ?: &(const struct directory_date){};
     const struct meta_inode old = *dir;
     if (!is_in_bucket(u, dir)) {
         if (news.has_changed || (dir->ufs_flags & UFS_FLAG_FORGOTTEN && is_newer(news.newest_ns, dir)))

@@ -90,7 +90,7 @@ int fsck_judge_name(struct run *u, struct text value, struct rec_fsck_row *ret)
 {
     struct meta_dentry d;
     if (meta_dentry_decode(value, &d) < 0 || !d.child || d.child >= META_ID_LIMIT) {
-        ret->inode = (struct rec_fsck_inode){0};
+        ret->inode = (struct rec_fsck_inode){};
         ret->damage = DAMAGE_NAME_DANGLING;
         return 0;
     }
@@ -111,7 +111,7 @@ bool fsck_is_leftover(enum meta_table table, const struct rec_fsck_row *owner)
            (!owner->inode.mode || (table == META_TABLE_orphan && !(owner->inode.flags & FSCK_DELETED)));
 }
 
-/* --- rows that are checked by their keys -------------------------------------------------------------------------- */
+/* --- rows that are checked by their keys ------------------------------------------------------------------------- */
 
 static int trash_is_leftover(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
 {
@@ -136,7 +136,7 @@ static int job_is_leftover(struct run *u, struct text key, struct text value, ui
     if (key.p[1] != RECORD_JOB || key.n < RECORD_PREFIX + JOB_KEY_BYTES)
         return 0;
     const uint64_t id = get_be64(key.p + RECORD_PREFIX + 1);
-    const uint32_t n = meta_key_record(RECORD_JOB, job_key((uint8_t[JOB_KEY_BYTES]){0}, id), own);
+    const uint32_t n = meta_key_record(RECORD_JOB, job_key((uint8_t[JOB_KEY_BYTES]){}, id), own);
     int r = read_row(u, META_TABLE_record, key_of(own, n), &value);
     if (r < 0)
         return r == -ENOENT ? 1 : r;

@@ -68,7 +68,7 @@ int move_request(struct run *u, const struct meta_inode *i, const struct msg_wri
     struct block_move *move = find_or_reuse(u, i->id);
     if (!extent_held_by(&row, msg->worker) || !has_target(m, msg, &row)) {
         if (move)
-            *move = (struct block_move){0};
+            *move = (struct block_move){};
         return extent_held_by(&row, msg->worker) ? 0 : OUTLOOK_MOVED;
     }
     if (!move || msg->requester != REQUESTER_MOVES)

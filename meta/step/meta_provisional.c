@@ -31,7 +31,7 @@ struct meta_slot_row provisional_state(struct run *u, const struct session *s)
     const struct slot *slot = session_slot_peek(s, session_provisional_slot(s));
     if (slot)
         depend_on_batch(u, slot->batch);
-    return slot && s->now_open ? slot->now : (struct meta_slot_row){0};
+    return slot && s->now_open ? slot->now : (struct meta_slot_row){};
 }
 
 void provisional_put_state(struct run *u, const struct session *s, const struct meta_slot_row *state)
@@ -140,7 +140,7 @@ bool attachment_allows_early(const struct run *u, uint32_t attachment)
 
 bool is_newborn(const struct run *u, const struct meta_inode *i)
 {
-    return S_ISREG(i->mode) && i->change == 1 && i->epoch == next_epoch(u, &(struct meta_inode){0}) &&
+    return S_ISREG(i->mode) && i->change == 1 && i->epoch == next_epoch(u, &(struct meta_inode){}) &&
            i->epoch > i->base_version && !i->delegation_session;
 }
 
@@ -227,7 +227,7 @@ static int read_subject(struct run *u, uint16_t type, struct subject *ret)
 
 int provisional_fits(struct run *u, uint16_t type, uint64_t *ret_inode)
 {
-    struct subject s = {0};
+    struct subject s = {};
     uint32_t mark = texts_mark(u);
     int r = read_subject(u, type, &s);
     texts_release(u, mark);

@@ -150,7 +150,7 @@ static bool usage_of_move(const struct run *u, const struct meta_inode *i, struc
 int quota_check_move(struct run *u, const struct meta_inode *i, const struct meta_inode *from,
                      const struct meta_inode *to, const struct meta_inode *leaving)
 {
-    struct quota_headroom wanted, freed = {0};
+    struct quota_headroom wanted, freed = {};
     int home = u->logged ? 1 : is_in_same_quota(u, from->quota, from->id, to);
     if (home)
         return min(home, 0);
@@ -234,7 +234,7 @@ void quota_put_changed(struct run *u)
         memcpy(&id, t->queued.p + t->queued.n - sizeof(id), sizeof(id));
         put_reserve_surely(u, 1, sizeof(value));
         put_row(u, META_TABLE_quota_walk, key_of(key, meta_key_id(META_TABLE_quota_walk, id, key)),
-                key_of(value, meta_quota_walk_encode(&(struct meta_quota_walk_row){0}, value)));
+                key_of(value, meta_quota_walk_encode(&(struct meta_quota_walk_row){}, value)));
     }
 }
 

@@ -26,7 +26,7 @@
 #define WITNESSES_MAX    8u /* A request tries at most this many HEADs to confirm a directory: a whole tree may be gone. */
 #define OLD_FIXED_DATE_S 946684800u
 
-/* --- reading inodes ----------------------------------------------------------------------------------------------- */
+/* --- reading inodes ---------------------------------------------------------------------------------------------- */
 
 int check_name(struct text name)
 {
@@ -81,7 +81,7 @@ int read_directory(struct run *u, uint64_t id, struct meta_inode *ret)
     return r == 0 && !S_ISDIR(ret->mode) ? -ENOTDIR : r;
 }
 
-/* --- names that are missing or stale, and queries to the store ---------------------------------------------------- */
+/* --- names that are missing or stale, and queries to the store --------------------------------------------------- */
 
 /* Returns the id of a query to the store about this directory. The id changes when names are forgotten there, so that
  * the request queries again. That cannot repeat for ever: the request has marked the directory as used, so its names
@@ -437,7 +437,7 @@ int require_comparison(struct run *u, const struct meta_inode *dir, bool known_o
                : request_from_store(u, dir, (struct text){NULL, 0}, began_ns(u), false);
 }
 
-/* --- existing and new names --------------------------------------------------------------------------------------- */
+/* --- existing and new names -------------------------------------------------------------------------------------- */
 
 int read_old_name(struct run *u, const struct meta_inode *parent, struct text name, struct meta_inode *ret)
 {
@@ -497,7 +497,7 @@ int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_
         return r;
     r = read_name(u, parent, name, &d);
     if (r == 0)
-        r = read_vacant(u, ret, name, &(struct meta_inode){0});
+        r = read_vacant(u, ret, name, &(struct meta_inode){});
     if (r == -ENOENT || r > 0)
         r = confirm_absent(u, ret, name);
     if (r != -ENOENT)
@@ -510,7 +510,7 @@ int read_new_name(struct run *u, uint64_t parent, struct text name, struct meta_
     return r < 0 ? r : writeback_read_doomed(u, ret);
 }
 
-/* --- writing rows ------------------------------------------------------------------------------------------------- */
+/* --- writing rows ------------------------------------------------------------------------------------------------ */
 
 void directory_changed(struct run *u, struct meta_inode *d, int entries, int links)
 {
@@ -662,7 +662,7 @@ void orphan_adopt(struct run *u, struct meta_inode *i, const struct meta_inode *
     quota_follow(u, i, parent);
 }
 
-/* --- responses ---------------------------------------------------------------------------------------------------- */
+/* --- responses --------------------------------------------------------------------------------------------------- */
 
 /* Only a caller who may read a directory gets its lease, because the notices carry names. */
 void lease_cover(const struct run *u, const struct meta_inode *i)

@@ -111,7 +111,7 @@ static void uncount(struct run *u, const struct meta_inode *i)
     *sum -= min(*sum, trash_bytes_of(u, i));
     t->entries -= t->entries > 0;
     if (!t->entries)
-        t->bytes = (struct meta_trash_bytes){0};
+        t->bytes = (struct meta_trash_bytes){};
 }
 
 struct meta_trash_bytes meta_trash_bytes(const struct meta *m)

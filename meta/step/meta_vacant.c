@@ -57,7 +57,7 @@ static int revive_highest(struct run *u, uint64_t id, uint64_t seen_ns, bool is_
     int r = read_highest(u, id, &dir, &parent);
     if (r < 0 || !parent.nlink)
         return r ?: -ESTALE; /* the directory was dropped, and waits for the purge */
-    r = origin_key(u, &dir, key, &(struct text){0});
+    r = origin_key(u, &dir, key, &(struct text){});
     const bool has_key = r == 0;
     if (r == -CV_NOT_PREPARED || u->dry)
         return r == -CV_NOT_PREPARED ? r : 0;
@@ -154,7 +154,7 @@ int vacant_read_reusable(struct run *u, const struct meta_inode *dir, struct tex
 static void queue_marker(struct run *u, struct meta_inode *dir, struct text name)
 {
     char key[META_ORIGIN_KEY_MAX];
-    put_missing(u, dir, name, origin_key(u, dir, key, &(struct text){0}) == 0);
+    put_missing(u, dir, name, origin_key(u, dir, key, &(struct text){}) == 0);
     if (!dir->ufs_at.n)
         return;
     dir->flags |= INODE_LOCAL_ATTRS;

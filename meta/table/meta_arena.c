@@ -157,5 +157,5 @@ void arena_fini(struct arena *a)
 {
     pages_fini(&a->pages);
     free(a->slabs);
-    *a = (struct arena){0};
+    *a = (struct arena){};
 }

@@ -50,7 +50,7 @@ int fresh_init(struct fresh *f, uint32_t slots)
 void fresh_fini(struct fresh *f)
 {
     free(f->slots);
-    *f = (struct fresh){0};
+    *f = (struct fresh){};
 }
 
 /*
@@ -120,7 +120,7 @@ void fresh_forget(struct fresh *f, uint64_t inode)
     struct fresh_slot *slot = find(f, inode);
     if (!slot)
         return;
-    *slot = (struct fresh_slot){0};
+    *slot = (struct fresh_slot){};
     f->count--;
 }
 

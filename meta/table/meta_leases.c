@@ -562,7 +562,7 @@ void leases_reset(struct leases *t, uint64_t now_ns)
     memset(&t->states, 0, sizeof(t->states));
     readable_clear(&t->readable);
     t->inherited = (struct lease_absent){.until_ns = now_ns + t->session_ns};
-    t->silent = (struct lease_absent){0};
+    t->silent = (struct lease_absent){};
     for (uint32_t i = 0; t->groups.count; i++)
         for (struct link *l = t->groups.buckets[i], *next; l; l = next) {
             next = l->next;

@@ -13,7 +13,7 @@
 void mounted_fini(struct mounted *t)
 {
     free(t->queries);
-    *t = (struct mounted){0};
+    *t = (struct mounted){};
 }
 
 static struct mounted_slot *slot_of(const struct mounted *t, uint64_t inode)

@@ -101,7 +101,7 @@ void readable_clear(struct readable *t)
 
 int readable_init(struct readable *t)
 {
-    *t = (struct readable){0};
+    *t = (struct readable){};
     return link_table_init(&t->spans);
 }
 

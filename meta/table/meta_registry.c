@@ -25,7 +25,7 @@ void registry_fini(struct registry *k)
     for (uint32_t i = 0; i < k->count; i++)
         row_free(k->rows[i]);
     free(k->rows);
-    *k = (struct registry){0};
+    *k = (struct registry){};
 }
 
 /* The index of the first row with this id or a higher one. */
@@ -97,7 +97,7 @@ static uint64_t staleness_of(const struct meta_attachment_row *row)
 static struct attachment_owner owner_of(const struct meta_attachment_row *row)
 {
     struct text left = row->params, name, value;
-    struct attachment_owner o = {0};
+    struct attachment_owner o = {};
     while (meta_param_next(&left, &name, &value))
         attachment_owner_set(&o, name, value);
     return o;
@@ -108,7 +108,7 @@ static void decode(struct registry_row *r)
 {
     if (!r->now ||
         meta_attachment_decode((uint32_t)r->id, (struct text){(const char *)r->now, r->now_n}, &r->attachment) < 0)
-        r->attachment = (struct meta_attachment_row){0};
+        r->attachment = (struct meta_attachment_row){};
     r->staleness_ns = staleness_of(&r->attachment);
     r->owner = owner_of(&r->attachment);
     r->writeback = ATTACHMENT_WRITEBACK_DEFAULTS;
@@ -117,7 +117,7 @@ static void decode(struct registry_row *r)
     r->shows_metadata = false;
     for (struct text left = r->attachment.params, name, value; meta_param_next(&left, &name, &value);)
         r->shows_metadata |= text_equal(name, TEXT("attributes")) && !r->writeback.no_attributes;
-    r->replicas = (struct attachment_replicas){0};
+    r->replicas = (struct attachment_replicas){};
     for (struct text left = r->attachment.params, name, value; meta_param_next(&left, &name, &value);)
         attachment_replicas_set(&r->replicas, name, value);
 }

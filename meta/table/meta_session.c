@@ -12,11 +12,11 @@
 #include "wire/meta_flags.h"
 #include "wire/replica.h"
 
-/* --- sessions ----------------------------------------------------------------------------------------------------- */
+/* --- sessions ---------------------------------------------------------------------------------------------------- */
 
 int session_table_init(struct session_table *t)
 {
-    *t = (struct session_table){0};
+    *t = (struct session_table){};
     pool_init(&t->handle_pool, sizeof(struct handle), 64u << 10, 0);
     if (link_table_init(&t->sessions) < 0 || link_table_init(&t->handles) < 0 || link_table_init(&t->inodes) < 0) {
         session_table_fini(t);
@@ -46,7 +46,7 @@ void session_table_fini(struct session_table *t)
     link_table_fini(&t->handles);
     link_table_fini(&t->inodes);
     pool_fini(&t->handle_pool);
-    *t = (struct session_table){0};
+    *t = (struct session_table){};
 }
 
 struct session *session_find(const struct session_table *t, uint64_t id)
@@ -153,7 +153,7 @@ const struct slot *session_slot_peek(const struct session *s, uint32_t slot)
     return slot < s->slot_count + SESSION_EXTRA_SLOTS ? s->slots[slot] : NULL;
 }
 
-/* --- handles ------------------------------------------------------------------------------------------------------ */
+/* --- handles ----------------------------------------------------------------------------------------------------- */
 
 int handle_add(struct session_table *t, struct session *s, uint64_t handle, uint64_t inode, uint32_t flags,
                struct handle **ret)

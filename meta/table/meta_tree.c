@@ -26,7 +26,7 @@ static struct arena_object *object_at(const struct tree *t, uint32_t handle)
     return arena_at(&t->arena, handle);
 }
 
-/* --- linear hashing ----------------------------------------------------------------------------------------------- */
+/* --- linear hashing ---------------------------------------------------------------------------------------------- */
 
 static uint32_t bucket_of(const struct tree_index *x, uint32_t hash)
 {
@@ -135,10 +135,10 @@ void tree_fini(struct tree *t)
     index_fini(&t->nodes);
     index_fini(&t->names);
     arena_fini(&t->arena);
-    *t = (struct tree){0};
+    *t = (struct tree){};
 }
 
-/* --- reading ------------------------------------------------------------------------------------------------------ */
+/* --- reading ----------------------------------------------------------------------------------------------------- */
 
 static void touch(const struct arena_object *o)
 {
@@ -227,7 +227,7 @@ uint64_t tree_bytes(const struct tree *t)
     return arena_bytes(&t->arena) + t->nodes.bytes + t->names.bytes;
 }
 
-/* --- eviction ----------------------------------------------------------------------------------------------------- */
+/* --- eviction ---------------------------------------------------------------------------------------------------- */
 
 static void node_free(struct tree *t, uint32_t handle)
 {
@@ -339,7 +339,7 @@ void tree_evict(struct tree *t, uint32_t n)
     }
 }
 
-/* --- nodes -------------------------------------------------------------------------------------------------------- */
+/* --- nodes ------------------------------------------------------------------------------------------------------- */
 
 static uint32_t node_size(bool directory, uint32_t row_n)
 {
@@ -455,7 +455,7 @@ void tree_set_complete(struct tree *t, uint64_t id, bool complete)
         d->node.flags = (uint8_t)((d->node.flags & ~NODE_COMPLETE) | (complete ? NODE_COMPLETE : 0));
 }
 
-/* --- names -------------------------------------------------------------------------------------------------------- */
+/* --- names ------------------------------------------------------------------------------------------------------- */
 
 static void name_fill(struct name *n, uint64_t child, uint8_t type)
 {

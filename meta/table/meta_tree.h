@@ -115,7 +115,7 @@ const struct name *tree_name(const struct tree *t, uint64_t parent, struct text 
 const struct name *tree_first(const struct tree *t, const struct node *directory);
 const struct name *tree_next(const struct tree *t, const struct name *n);
 
-/* --- changing (exclusive lock). Each change invalidates pointers into the tree ------------------------------------ */
+/* --- changing (exclusive lock). Each change invalidates pointers into the tree ----------------------------------- */
 
 /* Cache an inode's row; an empty row: the inode is absent. It may evict others, and caches nothing if there is no
  * space. The caller may then mark a new, empty directory as complete. */

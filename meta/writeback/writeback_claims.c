@@ -13,7 +13,7 @@ static uint32_t path_prefix(uint32_t attachment, enum writeback_keyspace keyspac
                             uint8_t out[META_KEY_MAX])
 {
     uint32_t hashes = 0;
-    writeback_key(attachment, keyspace, (struct writeback_place){0}, out);
+    writeback_key(attachment, keyspace, (struct writeback_place){}, out);
     for (uint32_t at = 0; at < end && hashes < PATH_HASHES; at++)
         if (at == key.n || key.p[at] == '/')
             put_be32(out + WRITEBACK_KEYSPACE_PREFIX + 4 * hashes++, (uint32_t)hash_bytes(0, key.p, at));

@@ -14,11 +14,11 @@ static int read_owner(struct run *u, uint64_t id, struct meta_inode *ret)
     texts_release(u, mark);
     if (r != -ENOENT && r != -CV_BAD_FORMAT && r != -CV_FORMAT_TOO_NEW)
         return r;
-    *ret = (struct meta_inode){0};
+    *ret = (struct meta_inode){};
     return 0;
 }
 
-/* --- from an inode to its rows -------------------------------------------------------------------------------------- */
+/* --- from an inode to its rows ----------------------------------------------------------------------------------- */
 
 /* Returns a bit for each keyspace in which the inode's row is missing or unreadable. */
 static int read_missing(struct run *u, const struct meta_inode *i)
@@ -52,7 +52,7 @@ int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
         return r;
     if (missing & 1 << KEYSPACE_ITEM) {
         i->writeback_flags &= ~(uint32_t)(MARK_BUSY | MARK_BLOCKED | MARK_INTENT);
-        writeback_row_put(u, i, &(struct meta_writeback_row){0});
+        writeback_row_put(u, i, &(struct meta_writeback_row){});
     }
     if (missing & 1 << KEYSPACE_MOVE)
         writeback_move_begin(u, i);
@@ -63,7 +63,7 @@ int writeback_fsck_requeue(struct run *u, struct meta_inode *i)
     return 0;
 }
 
-/* --- from a row to its inode ---------------------------------------------------------------------------------------- */
+/* --- from a row to its inode ------------------------------------------------------------------------------------- */
 
 int writeback_fsck_is_leftover(struct run *u, struct text key, struct text value, uint64_t *ret_inode)
 {
@@ -88,7 +88,7 @@ int writeback_fsck_is_leftover(struct run *u, struct text key, struct text value
     }
 }
 
-/* --- the counter row ------------------------------------------------------------------------------------------------------ */
+/* --- the counter row --------------------------------------------------------------------------------------------- */
 
 static uint32_t attachment_of_counters(struct text key)
 {
@@ -103,7 +103,7 @@ static int read_counts(struct run *u, uint32_t attachment, struct meta_writeback
 {
     struct writeback_place items[COUNTED_MAX + 1];
     int count =
-            writeback_keyspace_read(u, attachment, KEYSPACE_ITEM, (struct writeback_place){0}, COUNTED_MAX + 1, items),
+            writeback_keyspace_read(u, attachment, KEYSPACE_ITEM, (struct writeback_place){}, COUNTED_MAX + 1, items),
         failure = 0;
     *ret = writeback_counters(u, attachment);
     if (count < 0 || count > COUNTED_MAX)

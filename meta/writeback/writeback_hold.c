@@ -40,7 +40,7 @@
 /* A program that has not written for this long is not in the middle of a cp. */
 #define IDLE_NS (5000 * WRITEBACK_MS)
 
-/* --- changes that wait ---------------------------------------------------------------------------------------------- */
+/* --- changes that wait ------------------------------------------------------------------------------------------- */
 
 static struct hold_wait *wait_find(const struct run *u, uint64_t inode, uint64_t task_id)
 {
@@ -76,7 +76,7 @@ static bool may_wait(const struct run *u, const struct meta_inode *i)
     return !was_acknowledged(u) && !writeback_is_paused(u, i->attachment);
 }
 
-/* --- rule 5 --------------------------------------------------------------------------------------------------------- */
+/* --- rule 5 ------------------------------------------------------------------------------------------------------ */
 
 void writeback_truncated(struct run *u, struct meta_inode *i, struct handle *emptier)
 {
@@ -196,7 +196,7 @@ static int admit_emptying(struct run *u, const struct meta_inode *i)
     return u->now_ns < w->since_ns + SILENCE_NS ? -CV_STORE_WORKS : 0;
 }
 
-/* --- rules 1 and 2 -------------------------------------------------------------------------------------------------- */
+/* --- rules 1 and 2 ----------------------------------------------------------------------------------------------- */
 
 bool writeback_state_is_needed(const struct writeback_item *t)
 {
@@ -225,7 +225,7 @@ void writeback_hold_begin(struct writeback_item *t, bool needed)
     assert(t->row.step == WRITEBACK_UPLOAD && t->row.stamp == writeback_stamp(i));
     struct hold_wait *truncation = needed ? wait_find(t->u, i->id, 0) : NULL;
     if (truncation)
-        *truncation = (struct hold_wait){0};
+        *truncation = (struct hold_wait){};
     bool deaf = i->flags & INODE_HAS_EXTENTS && active_writer(t->u, i->id, REACHABLE_NEVER);
     t->row.unchecked = writeback_fits_task(i);
     bool held = t->row.unchecked || (needed && !deaf);
@@ -255,7 +255,7 @@ bool writeback_upload_is_spoiled(const struct writeback_item *t)
     return !writeback_upload_is_current(t) && !writeback_upload_is_intact(t) && !is_held(t->u, &t->inode, &t->row);
 }
 
-/* --- rules 3 and 4 -------------------------------------------------------------------------------------------------- */
+/* --- rules 3 and 4 ----------------------------------------------------------------------------------------------- */
 
 void writeback_hold_drop(struct meta_inode *i)
 {
@@ -312,7 +312,7 @@ int writeback_admit_truncation(struct run *u, struct meta_inode *i, uint64_t siz
 {
     if (size >= i->size || !i->writeback_due_ns || !writeback_is_on(u, i->attachment))
         return 0;
-    struct meta_writeback_row row = {0};
+    struct meta_writeback_row row = {};
     int r = reading_upload_read(u, i, &row);
     if (r < 0)
         return r;

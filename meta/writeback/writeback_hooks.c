@@ -35,7 +35,7 @@ bool writeback_has_place(const struct run *u, const struct meta_inode *i)
            !(i->flags & INODE_STAGED) && i->id != registry_find(&u->m->attachments, i->attachment)->attachment.inode;
 }
 
-/* --- changes -------------------------------------------------------------------------------------------------------- */
+/* --- changes ----------------------------------------------------------------------------------------------------- */
 
 /* Queues the inode with these marks. An inode that is already queued keeps its place, so the oldest goes first. */
 static void queue(struct run *u, struct meta_inode *i, uint32_t marks)
@@ -314,7 +314,7 @@ int writeback_read_doomed(struct run *u, const struct meta_inode *i)
     return writeback_read_opening(u, i, false);
 }
 
-/* --- objects -------------------------------------------------------------------------------------------------------- */
+/* --- objects ----------------------------------------------------------------------------------------------------- */
 
 bool writeback_is_implied(const struct run *u, const struct meta_inode *dir)
 {
@@ -382,7 +382,7 @@ bool writeback_record_is_unsaved(const struct meta_inode *i)
     return i->writeback_flags & (MARK_DESCRIBED | MARK_BUSY);
 }
 
-/* --- orphans and attachments -------------------------------------------------------------------------------------- */
+/* --- orphans and attachments ------------------------------------------------------------------------------------- */
 
 bool writeback_may_open_removed(const struct session *s, const struct meta_inode *i)
 {
@@ -452,7 +452,7 @@ uint32_t writeback_leftovers(const struct run *u, const struct meta_inode *i, ui
                          (S_ISDIR(i->mode) && i->attachment && !registry_find(&u->m->attachments, i->attachment));
     if (!may_have_rows || has_ufs(u, i->attachment))
         return 0;
-    writeback_key(i->attachment, KEYSPACE_ITEM, (struct writeback_place){0}, key);
+    writeback_key(i->attachment, KEYSPACE_ITEM, (struct writeback_place){}, key);
     return WRITEBACK_ATTACHMENT_PREFIX;
 }
 
@@ -506,7 +506,7 @@ static bool is_uploading(const struct run *u, const struct registry_row *attachm
 static int backlog_count(struct run *u, uint64_t inode, bool counts, struct writeback_backlog *b)
 {
     struct meta_inode i;
-    struct meta_writeback_row row = {0};
+    struct meta_writeback_row row = {};
     int r = read_inode(u, inode, &i);
     if (r == 0 && writeback_is_busy(&i))
         r = writeback_row_read(u, &i, &row);
@@ -528,7 +528,7 @@ int writeback_backlog_read(struct run *u, uint32_t attachment, uint64_t but, str
 {
     struct writeback_backlog b = {.coming = writeback_counters(u, attachment).pending_bytes};
     struct writeback_place due[BACKLOG_MAX];
-    struct meta_inode i = {0};
+    struct meta_inode i = {};
     uint32_t mark = texts_mark(u);
     int r = but ? read_inode(u, but, &i) : 0;
     if (r == 0 && i.attachment == attachment && !(i.writeback_flags & MARK_SAVED))
@@ -584,7 +584,7 @@ int writeback_delays_open(struct run *u, uint32_t attachment, uint32_t flags)
  * uploaded. */
 int writeback_pushes_back(struct run *u, const struct meta_inode *i)
 {
-    struct writeback_backlog b = {0};
+    struct writeback_backlog b = {};
     if (i->flags & INODE_HAS_EXTENTS || !writeback_has_place(u, i))
         return 0;
     const struct registry_row *k = registry_find(&u->m->attachments, i->attachment);
@@ -617,7 +617,7 @@ bool writeback_is_busy(const struct meta_inode *i)
     return i->writeback_flags & MARK_BUSY;
 }
 
-/* --- listings ------------------------------------------------------------------------------------------------------- */
+/* --- listings ---------------------------------------------------------------------------------------------------- */
 
 bool writeback_is_settled(const struct run *u, const struct meta_inode *i, uint64_t requested_ns)
 {
@@ -690,7 +690,7 @@ int writeback_hides(struct run *u, const struct meta_inode *dir, const struct me
         return 1;
     if (listed_before && n->directory && (r = has_ours_below(u, dir->attachment, key, requested_ns)) != 0)
         return r;
-    struct meta_ledger_key row = {0};
+    struct meta_ledger_key row = {};
     r = writeback_key_row_read(u, dir->attachment, key, n->directory, &row);
     /* Hide the name: a listing can still show the old prefix of a renamed directory. */
     if (r < 0 || (r > 0 && (listed_before || row.has_object)))

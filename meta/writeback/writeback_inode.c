@@ -5,14 +5,14 @@
 struct rec_writeback_object writeback_object_of(const struct meta_inode *i)
 {
     if (!i->ufs_at.n)
-        return (struct rec_writeback_object){0};
+        return (struct rec_writeback_object){};
     return (struct rec_writeback_object){
         {i->ufs_at.p + 1, i->ufs_at.n - 1}, i->ufs_etag, i->ufs_length, i->ufs_mtime_ns};
 }
 
 void writeback_forget_object(struct meta_inode *i)
 {
-    i->ufs_at = i->ufs_etag = (struct text){0};
+    i->ufs_at = i->ufs_etag = (struct text){};
     i->ufs_length = i->ufs_mtime_ns = 0;
 }
 

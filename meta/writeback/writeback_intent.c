@@ -40,7 +40,7 @@ void writeback_intent_fulfil(struct writeback_item *t)
     if (t->row.gone || (overwritten && text_equal(t->at.key, t->row.new_key)))
         writeback_forget_object(&t->inode);
     else if (overwritten)
-        writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
+        writeback_item_set_obsolete(t, (struct rec_writeback_object){});
     intent_end(t);
     writeback_item_hurry(t);
 }
@@ -64,7 +64,7 @@ static void leave_new_key(struct writeback_item *t, struct meta_inode *partner)
         writeback_item_set_object(t, old, 0);
     else
         writeback_forget_object(i);
-    writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
+    writeback_item_set_obsolete(t, (struct rec_writeback_object){});
     t->row.saved_stamp = 0;
     if (!partner)
         return;

@@ -10,7 +10,7 @@
 #define RENEWAL_NS (3000 * WRITEBACK_MS) /* a running worker renews its lease within this time */
 #define ITEM_ROWS  32u
 
-/* --- keys ----------------------------------------------------------------------------------------------------------- */
+/* --- keys -------------------------------------------------------------------------------------------------------- */
 
 static int read_row_bytes(struct run *u, const struct meta_inode *i, struct text *ret)
 {
@@ -59,9 +59,9 @@ int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, str
                         char bytes[META_UFS_AT_MAX], struct text *ret)
 {
     struct meta_inode n = t->inode;
-    struct meta_writeback_row above = {0};
+    struct meta_writeback_row above = {};
     uint32_t end = META_UFS_AT_MAX - 1, at = end, mark = texts_mark(t->u);
-    *ret = (struct text){0};
+    *ret = (struct text){};
     for (bool slash = false; n.id != t->attachment->attachment.inode; slash = true) {
         int r = amend ? amend(t->u, &n) : 0;
         if (r < 0)
@@ -99,7 +99,7 @@ struct text writeback_item_staging(struct writeback_item *t)
     return text_of(t->staging);
 }
 
-/* --- an item -------------------------------------------------------------------------------------------------------- */
+/* --- an item ----------------------------------------------------------------------------------------------------- */
 
 static int read_item_row(struct writeback_item *t)
 {
@@ -114,11 +114,11 @@ static int read_item_row(struct writeback_item *t)
 static int read_item(struct writeback_item *t, struct run *u, uint64_t inode, bool queued_only)
 {
     t->u = u;
-    t->wanted = t->path = (struct text){0};
-    t->row = (struct meta_writeback_row){0};
+    t->wanted = t->path = (struct text){};
+    t->row = (struct meta_writeback_row){};
     t->below_intent = t->below_exclusive = t->below_queued = t->below_spreading = t->below_new_rights = false;
     t->guard = 0;
-    t->at = (struct rec_writeback_object){0};
+    t->at = (struct rec_writeback_object){};
     int r = read_inode(u, inode, &t->inode);
     if (r < 0)
         return r;
@@ -169,7 +169,7 @@ void writeback_item_put(struct writeback_item *t, uint64_t due_ns, bool news)
             (t->row.step ? MARK_BUSY : 0) | (t->row.error ? MARK_BLOCKED : 0) | (t->row.intent ? MARK_INTENT : 0);
     } else {
         i->writeback_since_ns = i->writeback_moved_ns = i->writeback_bytes = i->writeback_flags = 0;
-        i->writeback_name = (struct text){0};
+        i->writeback_name = (struct text){};
         i->finalized_ns = i->changed_ns = i->ledger_flags = 0;
     }
     writeback_account(t->u, &t->before, i);
@@ -218,7 +218,7 @@ bool writeback_is_overdue(const struct writeback_item *t)
 void writeback_item_forget_errors(struct writeback_item *t)
 {
     t->row.attempts = t->row.error = 0;
-    t->row.message = (struct text){0};
+    t->row.message = (struct text){};
     t->row.conflict = false;
 }
 
@@ -232,7 +232,7 @@ struct rec_writeback_object writeback_item_object_at(const struct writeback_item
 {
     if (text_equal(key, t->row.obsolete_key))
         return writeback_item_obsolete(t);
-    return text_equal(key, t->at.key) ? t->at : (struct rec_writeback_object){0};
+    return text_equal(key, t->at.key) ? t->at : (struct rec_writeback_object){};
 }
 
 void writeback_item_set_obsolete(struct writeback_item *t, struct rec_writeback_object o)

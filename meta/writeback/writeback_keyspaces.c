@@ -21,7 +21,7 @@ bool writeback_has_ledger(const struct run *u, uint32_t attachment)
     return writeback_is_on(u, attachment) && !is_cached(u, attachment);
 }
 
-/* --- keyspaces ---------------------------------------------------------------------------------------------------------- */
+/* --- keyspaces --------------------------------------------------------------------------------------------------- */
 
 struct text writeback_key(uint32_t attachment, enum writeback_keyspace keyspace, struct writeback_place p,
                           uint8_t out[META_KEY_MAX])
@@ -132,14 +132,14 @@ struct writeback_place writeback_claim_place(struct text key, bool directory)
     return (struct writeback_place){first, hash_bytes(first, key.p, key.n)};
 }
 
-/* --- the counter row ------------------------------------------------------------------------------------------------------ */
+/* --- the counter row --------------------------------------------------------------------------------------------- */
 
 struct meta_writeback_counters writeback_counters(const struct run *u, uint32_t attachment)
 {
     const struct registry_row *k = registry_find(&u->m->counter_rows, attachment);
     struct meta_writeback_counters counters;
     bool known = k && k->now && meta_writeback_counters_decode(key_of(k->now, k->now_n), &counters) == 0;
-    return known ? counters : (struct meta_writeback_counters){0};
+    return known ? counters : (struct meta_writeback_counters){};
 }
 
 void writeback_counters_put(struct run *u, uint32_t attachment, const struct meta_writeback_counters *counters)
@@ -200,7 +200,7 @@ void writeback_account(struct run *u, const struct meta_inode *before, const str
         writeback_keyspace_remove(u, after->attachment, KEYSPACE_DUE,
                                   (struct writeback_place){before->writeback_due_ns, after->id});
     else
-        writeback_row_put(u, after, &(struct meta_writeback_row){0});
+        writeback_row_put(u, after, &(struct meta_writeback_row){});
     if (!after->writeback_due_ns)
         return writeback_keyspace_remove(u, after->attachment, KEYSPACE_ITEM, (struct writeback_place){0, after->id});
     writeback_number_put(u, after->attachment, KEYSPACE_DUE,

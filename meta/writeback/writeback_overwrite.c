@@ -11,7 +11,7 @@ static int read_links(struct run *u, const struct meta_inode *i, struct meta_wri
 {
     int r = i->writeback_due_ns ? writeback_row_read(u, i, ret) : -ENOENT;
     if (r < 0)
-        *ret = (struct meta_writeback_row){0};
+        *ret = (struct meta_writeback_row){};
     return r == -ENOENT || r == -CV_BAD_FORMAT ? 0 : r;
 }
 
@@ -20,7 +20,7 @@ int writeback_successor_read(struct run *u, uint64_t inode, uint64_t successor, 
     struct meta_inode i;
     struct meta_writeback_row row;
     const uint32_t mark = texts_mark(u);
-    *ret = (struct writeback_successor){0};
+    *ret = (struct writeback_successor){};
     int r = successor ? read_inode(u, successor, &i) : -ENOENT;
     if (r == 0)
         r = read_links(u, &i, &row);
@@ -87,7 +87,7 @@ struct rec_writeback_object writeback_original_of(const struct writeback_item *t
 {
     if (writeback_obsolete_is_original(t))
         return writeback_item_obsolete(t);
-    return t->row.predecessor ? (struct rec_writeback_object){0} : t->at;
+    return t->row.predecessor ? (struct rec_writeback_object){} : t->at;
 }
 
 bool writeback_step_inherits(const struct meta_inode *i, uint8_t step, struct text key)

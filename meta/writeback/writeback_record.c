@@ -63,7 +63,7 @@ void writeback_record_owe(struct run *u, const struct meta_inode *i)
  */
 int writeback_record_headers_read(const struct writeback_item *t, struct buf *out)
 {
-    struct text record = {0};
+    struct text record = {};
     const bool spilled = t->inode.writeback_flags & MARK_SPILLS && writeback_is_staging_key(t->at.key);
     int r = t->row.headers ? read_any_record(t->u, &t->inode, &record) : 0;
     return r < 0 || !record.n ? min(r, 0) : object_record_inherit(record, !spilled, out);
@@ -84,7 +84,7 @@ void writeback_record_step_done(struct writeback_item *t)
 int writeback_record_pass(const struct writeback_item *from, struct writeback_item *to, bool put)
 {
     struct run *u = to->u;
-    struct buf row cleanup(buf_fini) = {0};
+    struct buf row cleanup(buf_fini) = {};
     uint8_t key[META_KEY_MAX];
     struct text record;
     const int had = read_any_record(u, &to->inode, &record);

@@ -22,7 +22,7 @@ int writeback_owns_staging(struct run *u, struct text key)
         const struct registry_row *k = u->m->attachments.rows[n];
         const struct text whole = {name, (uint32_t)strcspn(name, "/")};
         const int has_row = k->now && k->attachment.created_ns == created_ns
-                                ? writeback_key_row_read(u, (uint32_t)k->id, whole, false, &(struct meta_ledger_key){0})
+                                ? writeback_key_row_read(u, (uint32_t)k->id, whole, false, &(struct meta_ledger_key){})
                                 : 0;
         if (has_row)
             return has_row;

@@ -240,7 +240,7 @@ static int add_name(struct buf *names, struct text name)
 
 static int read_running_step(struct run *u, const struct meta_inode *i, struct changes *c)
 {
-    struct meta_writeback_row row = {0};
+    struct meta_writeback_row row = {};
     int r = i->writeback_flags & MARK_BUSY ? writeback_row_read(u, i, &row) : 0;
     if (r == 0 && row.step && row.begun_ns != c->step_ns) {
         c->step_ns = row.begun_ns;
@@ -293,8 +293,8 @@ static bool enlarges_task(struct text waiting, struct text name, const struct te
 int writeback_xattr_change_read(struct run *u, const struct meta_inode *i, struct text name, const struct text *old,
                                 const struct text *value, struct writeback_xattr_change *change)
 {
-    struct xattrs all cleanup(xattrs_fini) = {0};
-    struct buf names cleanup(buf_fini) = {0};
+    struct xattrs all cleanup(xattrs_fini) = {};
+    struct buf names cleanup(buf_fini) = {};
     struct changes c;
     if (!writeback_has_place(u, i))
         return 0;
@@ -460,7 +460,7 @@ static bool builds_on_previous(const struct writeback_item *t, const struct rec_
 int writeback_xattr_task_read(const struct writeback_item *t, struct rec_writeback_task *task, struct buf *list)
 {
     struct packing p cleanup(packing_fini) = {.list = list};
-    struct xattrs all cleanup(xattrs_fini) = {0};
+    struct xattrs all cleanup(xattrs_fini) = {};
     struct changes c;
     struct meta_inode i = t->inode;
     i.writeback_flags |= MARK_BUSY; /* the inode will be put with this mark */

@@ -44,7 +44,7 @@ static const struct key_rules *rules_of(struct text uri)
 static int check_characters(struct text key, const char *forbidden)
 {
     for (uint32_t at = 0, n; at < key.n; at += n) {
-        unsigned char next[5] = {0};
+        unsigned char next[5] = {};
         memcpy(next, key.p + at, min(key.n - at, 4u));
         if (!(n = (uint32_t)utf8_length(next)))
             return -EILSEQ;

@@ -180,7 +180,7 @@ int object_record_to_description(struct text record, bool whole, struct buf *out
 
 int object_record_of_description(struct text description, struct text etag, struct buf *out)
 {
-    struct text checksum = {0};
+    struct text checksum = {};
     int r = buf_printf(out, TEXT_FMT, TEXT_ARG(etag));
     for (size_t n = 0; r >= 0 && !checksum.n && n < array_size(checksums); n++)
         if ((checksum = field_of(description, checksums[n].header)).n)
@@ -227,7 +227,7 @@ int object_record_with_tags(struct text record, struct text other, struct buf *o
 
 int object_record_with_xattrs(struct text record, struct text other, bool are_old, struct buf *out)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     int r = with_field(record, FIELD_XATTRS, field_of(other, FIELD_XATTRS), &b);
     return r
                ?: with_field((struct text){(const char *)b.p, (uint32_t)b.n}, FIELD_OLD_XATTRS,

@@ -18,7 +18,7 @@ const struct special_name special_names[] = {
 #define NAME(kind, pattern, whose) {SPECIAL_##kind, pattern},
 #include "attachment/special_names.def"
 #undef NAME
-    {0},
+    {},
 };
 
 bool special_name_is(enum special_name_kind kind, struct text key)

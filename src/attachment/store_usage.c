@@ -56,7 +56,7 @@ struct text store_usage_pack(const union store_usage *u, uint8_t out[USAGE_BYTES
 
 union store_usage store_usage_unpack(struct text packed)
 {
-    union store_usage u = {0};
+    union store_usage u = {};
     for (size_t i = 0; i < USAGE_WORDS && i < packed.n / sizeof(uint64_t); i++)
         u.words[i] = get_le64((const uint8_t *)packed.p + i * sizeof(uint64_t));
     return u;
@@ -78,8 +78,8 @@ void store_months_roll_over(struct store_months *m, uint32_t month)
 {
     if (month <= m->month)
         return;
-    m->previous = m->month == store_month_before(month) ? m->usage : (union store_usage){0};
-    m->usage = (union store_usage){0};
+    m->previous = m->month == store_month_before(month) ? m->usage : (union store_usage){};
+    m->usage = (union store_usage){};
     m->month = month;
 }
 
@@ -90,7 +90,7 @@ static struct text next_word(struct text *rest, char separator)
 {
     const char *end = rest->n ? memchr(rest->p, separator, rest->n) : NULL;
     struct text word = {rest->p, end ? (uint32_t)(end - rest->p) : rest->n};
-    *rest = end ? (struct text){end + 1, rest->n - word.n - 1} : (struct text){0};
+    *rest = end ? (struct text){end + 1, rest->n - word.n - 1} : (struct text){};
     while (word.n && word.p[0] == ' ')
         word = (struct text){word.p + 1, word.n - 1};
     while (word.n && word.p[word.n - 1] == ' ')

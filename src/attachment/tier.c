@@ -107,7 +107,7 @@ int attachment_cache_set(struct attachment_cache *c, struct text name, struct te
 
 struct attachment_cache attachment_cache_of(const struct wire_list *params)
 {
-    struct attachment_cache c = {0};
+    struct attachment_cache c = {};
     rec_for_each (attachment_param, p, params)
         (void)attachment_cache_set(&c, p.name, p.value, NULL);
     return c;
@@ -115,7 +115,7 @@ struct attachment_cache attachment_cache_of(const struct wire_list *params)
 
 bool attachment_is_cache_param(struct text name)
 {
-    return attachment_cache_set(&(struct attachment_cache){0}, name, TEXT(""), NULL);
+    return attachment_cache_set(&(struct attachment_cache){}, name, TEXT(""), NULL);
 }
 
 bool attachment_is_scratch_param(struct text name)

@@ -91,7 +91,7 @@ int auth_file_write_text(const char *path, struct text text, gid_t group, bool r
 
 int auth_file_write(const char *path, const struct auth_file *f, gid_t group, bool replaces)
 {
-    struct buf text cleanup(auth_buf_wipe) = {0};
+    struct buf text cleanup(auth_buf_wipe) = {};
     char key[AUTH_KEY_TEXT];
     int r = buf_reserve(&text, AUTH_FILE_MAX);
     if (r == 0 && auth_id_is_cluster(text_of(f->keys[0].id)))

@@ -191,7 +191,7 @@ static int siv_tag(const struct auth_key *k, struct text name, const void *clear
 {
     static const uint8_t zeros[SIV_TAG_SIZE];
     const size_t padded_n = max(n, sizeof(zeros));
-    uint8_t key[AUTH_PROOF_SIZE], sum[SIV_TAG_SIZE] = {0}, of_name[SIV_TAG_SIZE] = {0};
+    uint8_t key[AUTH_PROOF_SIZE], sum[SIV_TAG_SIZE] = {}, of_name[SIV_TAG_SIZE] = {};
     uint8_t *padded cleanup(freep) = calloc(1, padded_n);
     if (!padded)
         return -ENOMEM;

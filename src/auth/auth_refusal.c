@@ -71,7 +71,7 @@ uint32_t auth_refusals_take(struct buf *ret)
     uint32_t count = all.count;
     buf_fini(ret);
     *ret = all.waiting;
-    all.waiting = (struct buf){0};
+    all.waiting = (struct buf){};
     all.count = 0;
     pthread_mutex_unlock(&all.lock);
     return count;

@@ -475,7 +475,7 @@ int auth_ring_decrypt(struct auth_ring *r, struct text name, struct text encrypt
 struct ssl_st *auth_ring_tls(struct auth_ring *r, const char *host)
 {
     if (!r) {
-        struct auth_tls plain cleanup(auth_tls_fini) = {0};
+        struct auth_tls plain cleanup(auth_tls_fini) = {};
         return auth_tls_session(&plain, host);
     }
     pthread_mutex_lock(&r->lock);

@@ -130,7 +130,7 @@ static bool use_authorities(SSL_CTX *c, BIO *pem)
 /* Reads a PEM file and passes it to use(). After a failure of OpenSSL, `why` is unchanged. */
 static bool use_file(SSL_CTX *c, const char *path, bool (*use)(SSL_CTX *c, BIO *pem), char why[ARMOR_WHY_SIZE])
 {
-    struct buf text cleanup(auth_buf_wipe) = {0};
+    struct buf text cleanup(auth_buf_wipe) = {};
     if (armor_read_pem(path, use == use_key ? ARMOR_PRIVATE_KEY : ARMOR_CERTIFICATE, &text, why) < 0)
         return false;
     BIO *pem = BIO_new_mem_buf(text.p, (int)text.n);

@@ -32,7 +32,7 @@ static inline struct timespec *wall_time_of(clockid_t clock, const struct timesp
     return ret;
 }
 
-#define WALL(clock, until)                               wall_time_of(clock, until, &(struct timespec){0})
+#define WALL(clock, until)                               wall_time_of(clock, until, &(struct timespec){})
 #define pthread_cond_clockwait(cond, lock, clock, until) pthread_cond_timedwait(cond, lock, WALL(clock, until))
 #define pthread_mutex_clocklock(lock, clock, until)      pthread_mutex_timedlock(lock, WALL(clock, until))
 #define sem_clockwait(sem, clock, until)                 sem_timedwait(sem, WALL(clock, until))

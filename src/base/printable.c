@@ -18,7 +18,7 @@ static bool is_control(uint32_t c)
 /* Returns the length of the character at this offset, or 0 if its first byte must be escaped. */
 static size_t printable_at(struct text text, size_t at)
 {
-    unsigned char p[5] = {0};
+    unsigned char p[5] = {};
     memcpy(p, text.p + at, min(text.n - at, sizeof(p) - 1));
     const size_t n = p[0] ? utf8_length(p) : 0;
     uint32_t c = n > 1 ? p[0] & (0x7fu >> n) : p[0];

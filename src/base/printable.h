@@ -23,5 +23,5 @@ void print_text(FILE *to, const char *format, ...) __attribute__((format(printf,
  * TOO_LONG. */
 const char *shell_word(struct text word, char out[SHELL_WORD_SIZE]);
 /* The result of these macros is valid until the end of the enclosing block. */
-#define SHELL_TEXT(text) shell_word(text, (char[SHELL_WORD_SIZE]){0})
+#define SHELL_TEXT(text) shell_word(text, (char[SHELL_WORD_SIZE]){})
 #define SHELL(string)    SHELL_TEXT(text_of(string))

@@ -62,7 +62,7 @@ static bool enqueue_slow_op(struct slow_op *s)
 
 static void write_line(const struct slow_op *s)
 {
-    struct buf hops cleanup(buf_fini) = {0};
+    struct buf hops cleanup(buf_fini) = {};
     uint64_t total_ns = 0;
     for (int i = 0; i < HOP_COUNT; i++) {
         total_ns += s->hops.ns[i];

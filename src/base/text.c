@@ -13,7 +13,7 @@
 void buf_fini(struct buf *b)
 {
     free(b->p);
-    *b = (struct buf){0};
+    *b = (struct buf){};
 }
 
 int buf_reserve(struct buf *b, size_t extra)

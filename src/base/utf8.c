@@ -82,7 +82,7 @@ static int decode(const uint8_t *p, size_t n, struct buf *ret)
 
 int utf8_read(const void *file, size_t n, struct buf *ret, uint32_t *ret_line, char *why, size_t why_size)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     int r = decode(file, n, &text);
     if (r == 0)
         r = buf_append(&text, "", 1);

@@ -28,7 +28,7 @@ static inline bool uuid_equal(struct uuid a, struct uuid b)
 
 static inline bool uuid_is_none(struct uuid u)
 {
-    return uuid_equal(u, (struct uuid){{0}});
+    return uuid_equal(u, (struct uuid){});
 }
 
 /* Parses the text form, in upper or lower case. Errors: -EINVAL. */
@@ -46,7 +46,7 @@ static inline struct text uuid_bytes(const struct uuid *u)
 /* Decodes the wire form. Anything but exactly 16 bytes gives the zero UUID. */
 static inline struct uuid uuid_from_bytes(struct text t)
 {
-    struct uuid u = {{0}};
+    struct uuid u = {};
     if (t.n == UUID_SIZE)
         memcpy(u.b, t.p, UUID_SIZE);
     return u;

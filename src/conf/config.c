@@ -170,8 +170,8 @@ int config_assign(struct config *c, struct option_ref ref, const char *where, co
         return config_set_origin(c, ref, where);
     if (r != -EINVAL)
         return r;
-    struct buf allowed cleanup(buf_fini) = {0};
-    struct buf usual cleanup(buf_fini) = {0};
+    struct buf allowed cleanup(buf_fini) = {};
+    struct buf usual cleanup(buf_fini) = {};
     if (option_allowed(ref.option, &allowed) < 0 || option_format_default(ref.option, &usual) < 0)
         return -ENOMEM;
     char shown[OPTION_WRITTEN_MAX + 8] = "this list";
@@ -337,7 +337,7 @@ int config_text(const struct config *c, const char *section, const char *key, ch
 {
     struct option_ref ref;
     char why[OPTION_MESSAGE_MAX];
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     int r = config_find(config_sections(c), text_of(section), text_of(key), &ref, why);
     if (r == 0)
         r = option_format(ref.option, config_values(c, ref.section), &b);

@@ -151,7 +151,7 @@ int config_load_toml(struct config *c, const char *name, const char *text)
     /* Take the masters' hosts from the client's section, else the journal's, else the master's. The client of the Rust
      * project named Curvine has the same order. */
     const enum field hosts = s.count[CLIENT_HOST] ? CLIENT_HOST : s.count[JOURNAL_HOST] ? JOURNAL_HOST : MASTER_HOST;
-    struct buf masters cleanup(buf_fini) = {0};
+    struct buf masters cleanup(buf_fini) = {};
     for (uint32_t i = 0; i == 0 || i < s.count[hosts]; i++) {
         const struct text host = s.values[hosts][i];
         const struct text port = hosts == CLIENT_HOST ? s.values[CLIENT_PORT][i] : s.values[MASTER_PORT][0];

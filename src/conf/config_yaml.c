@@ -242,7 +242,7 @@ static void read_section(struct reader *r, struct config_section *filled, const 
                 skip(r);
             continue;
         }
-        struct option_ref ref = {0};
+        struct option_ref ref = {};
         char why[OPTION_MESSAGE_MAX];
         bool known = config_find(r->c->sections, text_of(s->name), text_of(key), &ref, why) == 0;
         if (!known && !r->c->allows_unknown)
@@ -334,7 +334,7 @@ int config_load_text(struct config *c, const char *name, const char *p, size_t n
         memset(c->filled[i].seen, 0, sizeof(*c->filled[i].seen) * c->sections[i]->n);
         c->filled[i].seen_section = 0;
     }
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     char why[128];
     uint32_t line;
     int read = utf8_read(p, n, &text, &line, why, sizeof(why));

@@ -89,7 +89,7 @@ static void print_help(const struct daemon_program *p)
         printf("Commands for its data directory, while it does not run; options may come before or after:\n%s\n",
                p->commands());
     printf("Signals: %s\nExit status: %s\n", usual_signals, usual_statuses);
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     int r = 0;
     for (uint32_t i = 0; r == 0 && p->own[i]; i++) {
         r = buf_append(&out, "\n", 1);
@@ -128,7 +128,7 @@ static int write_man(const struct daemon_program *p, struct buf *out)
 
 static void print_man(const struct daemon_program *p)
 {
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     if (write_man(p, &out) == 0)
         fwrite(out.p, 1, out.n, stdout);
 }
@@ -172,7 +172,7 @@ static bool parse_command_line(struct daemon *d, int argc, char **argv, bool *re
         {"help", no_argument, NULL, 'h'},
         {"man", no_argument, NULL, OPTION_MAN},
         {"version", no_argument, NULL, 'V'},
-        {0},
+        {},
     };
     *ret_status = DAEMON_OK;
     daemon_options_first(argc, argv);
@@ -288,7 +288,7 @@ int daemon_format_arguments(int count, char **arguments, const char **ret_cluste
     static const struct option names[] = {{"cluster", required_argument, NULL, 'C'},
                                           {"dir", required_argument, NULL, 'd'},
                                           {"open", no_argument, NULL, 'o'},
-                                          {0}};
+                                          {}};
     *ret_cluster = NULL;
     *ret_open = false;
     optind = 0; /* restart getopt, which daemon_new() has used */

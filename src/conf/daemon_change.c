@@ -16,8 +16,8 @@ struct change {
 static void report_change(void *arg, struct option_ref ref)
 {
     struct change *c = arg;
-    struct buf from cleanup(buf_fini) = {0};
-    struct buf to cleanup(buf_fini) = {0};
+    struct buf from cleanup(buf_fini) = {};
+    struct buf to cleanup(buf_fini) = {};
     if (option_format(ref.option, config_values(c->running, ref.section), &from) < 0 ||
         option_format(ref.option, config_values(c->fresh, ref.section), &to) < 0)
         return;
@@ -43,7 +43,7 @@ void daemon_set_up_log(const struct daemon *d)
 
 static struct option_ref dynamic_list_of(const struct daemon *d)
 {
-    struct option_ref ref = {0};
+    struct option_ref ref = {};
     char why[OPTION_MESSAGE_MAX];
     const char *key = d->program->dynamic_list, *dot = key ? strchr(key, '.') : NULL;
     if (dot)

@@ -29,8 +29,8 @@ static enum MHD_Result respond(struct MHD_Connection *connection, unsigned statu
 {
     struct MHD_Response *response = MHD_create_response_from_buffer(body->n, body->p, MHD_RESPMEM_MUST_FREE);
     if (!response)
-        return MHD_NO;       /* drops the connection; the body is freed by our caller */
-    *body = (struct buf){0}; /* the response owns the body now */
+        return MHD_NO;      /* drops the connection; the body is freed by our caller */
+    *body = (struct buf){}; /* the response owns the body now */
     MHD_add_response_header(response, "Content-Type", type);
     MHD_add_response_header(response, "Cache-Control", "no-store");
     MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
@@ -67,7 +67,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
         return MHD_YES;
     }
 
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
         (void)buf_printf(&body, "read-only: GET and HEAD\n");
         return respond(connection, MHD_HTTP_METHOD_NOT_ALLOWED, TEXT_TYPE, &body);

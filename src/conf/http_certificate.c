@@ -124,7 +124,7 @@ static int use_tried(struct http_certificate *c, int read_error)
 
 void http_certificate_refresh(struct http_certificate *c)
 {
-    struct pem now cleanup(pem_fini) = {{0}, {0}};
+    struct pem now cleanup(pem_fini) = {{}, {}};
     if (!c)
         return;
     int r = pem_read(&c->files, &now);

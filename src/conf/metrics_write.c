@@ -173,7 +173,7 @@ static int text_set(struct buf *out, const struct metric_set *set, bool first, b
 static uint64_t resident_bytes(void)
 {
     unsigned long pages = 0;
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     if (file_read_whole("/proc/self/statm", 4096, &text) < 0 || sscanf((const char *)text.p, "%*s %lu", &pages) != 1)
         return 0;
     return (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);

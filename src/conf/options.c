@@ -256,7 +256,7 @@ static void list_free(struct option_list *l)
     for (uint32_t i = 0; i < l->n; i++)
         free(l->items[i]);
     free(l->items);
-    *l = (struct option_list){0};
+    *l = (struct option_list){};
 }
 
 bool option_fits(const struct option_def *o, const char *item)
@@ -283,7 +283,7 @@ int option_set_list(const struct option_def *o, void *options, char *const *item
     struct option_list *to = field(o, options);
     list_free(to);
     *to = l;
-    l = (struct option_list){0};
+    l = (struct option_list){};
     return 0;
 }
 
@@ -449,7 +449,7 @@ int option_format_default(const struct option_def *o, struct buf *out)
     /* Set the default in a scratch variable that is wide enough for any type, as if it were a struct with only this
      * field. */
     struct option_def alone = *o;
-    struct option_list value = {0};
+    struct option_list value = {};
     alone.offset = 0;
     int r = option_set_default(&alone, &value);
     if (r == 0)

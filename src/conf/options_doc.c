@@ -41,7 +41,7 @@ static int for_each_option(const struct option_section *s, write_option write, s
 {
     int r = 0;
     for (uint32_t i = 0; r == 0 && i < s->n; i++) {
-        struct described d cleanup(described_fini) = {0};
+        struct described d cleanup(described_fini) = {};
         r = describe(&s->options[i], &d);
         if (r == 0)
             r = write(s, &s->options[i], (char *)d.initial.p, (char *)d.allowed.p, out);
@@ -65,7 +65,7 @@ int options_help(const struct option_section *s, struct buf *out)
 
 int options_explain(struct option_ref ref, struct buf *out)
 {
-    struct described d cleanup(described_fini) = {0};
+    struct described d cleanup(described_fini) = {};
     int r = describe(ref.option, &d);
     if (r < 0)
         return r;
@@ -120,7 +120,7 @@ int options_markdown(const struct option_section *const *sections, struct buf *o
 static int write_man(const struct option_section *s, const struct option_def *o, const char *initial,
                      const char *allowed, struct buf *out)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     int r = buf_printf(&text, "%s. Default: %s. Allowed: %s. Changed by a %s.", o->help,
                        *initial == '"' ? "empty" : initial, allowed, how_to_change(o));
     if (r == 0)

@@ -101,7 +101,7 @@ static uint64_t busy_since(struct loop_group *g, uint32_t i, uint64_t span_ns)
 {
     const struct loop *loop = g->members[i].loop;
     struct loop_stats s;
-    struct timespec cpu = {0};
+    struct timespec cpu = {};
     clockid_t clock;
     loop_get_stats(loop, &s);
     if (pthread_getcpuclockid(loop->thread, &clock) == 0)

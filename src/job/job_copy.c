@@ -104,7 +104,7 @@ static int next_entry(struct job_pass *p, struct job_walk *w)
 
 static int add_trees(struct job_pass *p, const struct job_listed *l)
 {
-    struct job_walk from cleanup(job_walk_fini) = {0}, to cleanup(job_walk_fini) = {0};
+    struct job_walk from cleanup(job_walk_fini) = {}, to cleanup(job_walk_fini) = {};
     int r = job_walk_init(&from, &p->ends.from, p->spec, l->path, l->from.entry.inode, l->after);
     if (r == 0 && l->to.error == 0)
         r = job_walk_init(&to, &p->ends.to, p->spec, l->path, l->to.entry.inode, l->after);
@@ -133,7 +133,7 @@ static int add_listed(struct job_pass *p, const struct job_listed *l)
 static int copy_walk(void *pass)
 {
     struct job_pass *p = pass;
-    struct job_paths whole = {0};
+    struct job_paths whole = {};
     char why[JOB_WHY_SIZE];
     int r = job_ends_open(&p->ends, p->cv, &p->began.job, p->spec, why);
     if (r == 0 && p->ends.to.absent && p->began.job.kind != JOB_VERIFY && !(p->began.job.flags & JOB_DRY_RUN))
@@ -153,7 +153,7 @@ static int copy_walk(void *pass)
 /* Records an unfinished multipart upload in the job's record. An empty id removes the entry for that name. */
 static void upload_note(struct job_pass *p, const struct rec_job_upload *upload)
 {
-    struct buf retained = {0};
+    struct buf retained = {};
     pthread_mutex_lock(&p->mutex);
     const struct wire_list all = wire_list_of(&p->uploads, p->upload_count);
     p->upload_count = 0;
@@ -196,7 +196,7 @@ static uint32_t stop_tasks(struct job_pass *p, bool keep)
     const struct msg_copy_stop m = {.id = p->began.job.id, .keep = keep};
     uint32_t running = 0;
     for (unsigned i = 0; i < p->map.count; i++) {
-        struct buf body cleanup(buf_fini) = {0};
+        struct buf body cleanup(buf_fini) = {};
         struct msg_copy_stop_response a;
         if (p->map.members[i].up &&
             client_query_worker(p->cv, p->map.members[i].worker, MSG_copy_stop, msg_copy_stop_desc(), &m, NULL, 0,
@@ -219,7 +219,7 @@ void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_j
         /* The result is ignored: the source may fail to open, but aborting the uploads needs only the destination. */
         (void)job_ends_open(&p->ends, p->cv, &p->began.job, p->spec, why);
     rec_for_each (job_upload, u, &uploads) {
-        struct buf path cleanup(buf_fini) = {0};
+        struct buf path cleanup(buf_fini) = {};
         const int r = upload_abort(p, &u, why) ?: -ECANCELED;
         if (*why && buf_printf(&path, "%s/" TEXT_FMT, p->ends.to.shown, TEXT_ARG(u.name)) >= 0)
             (void)left(&(struct rec_job_note){(uint32_t)-r, {(char *)path.p, (uint32_t)path.n}, text_of(why)}, arg);
@@ -227,7 +227,7 @@ void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_j
     p->uploads.n = p->upload_count = 0;
 }
 
-/* ---- one file ------------------------------------------------------------------------------------------------------------------------- */
+/* ---- one file --------------------------------------------------------------------------------------------------- */
 
 struct task {
     struct msg_copy_task request;

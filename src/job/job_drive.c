@@ -50,12 +50,12 @@ void job_claim(struct rec_job *job, const char *name)
     job->state = job->state == JOB_CANCELLING ? JOB_CANCELLING : JOB_RUNNING;
 }
 
-/* ---- checkpoints ---------------------------------------------------------------------------------------------------------------- */
+/* ---- checkpoints ------------------------------------------------------------------------------------------------ */
 
 /* Adopts the state and the bandwidth limit that a user has changed with cv jobs since our last checkpoint. */
 static int apply_user_changes(struct drive *d)
 {
-    struct job_record stored cleanup(job_record_fini) = {0};
+    struct job_record stored cleanup(job_record_fini) = {};
     struct rec_job *before = &d->record->job, *now = &d->now.job;
     int r = job_record_get(d->driver->cv, before->id, &stored);
     if (r < 0 || stored.job.driver != before->driver)
@@ -126,7 +126,7 @@ static int checkpoint(struct drive *d)
     now->rate = now->driver ? (now->rate * past_ms + bytes * 1000) / max(past_ms + ms, (uint64_t)1) : 0;
     int r = now->id ? store_notes(d) : 0;
     if (r == 0 && now->id)
-        r = store_record(d, now, 0, (struct text){0});
+        r = store_record(d, now, 0, (struct text){});
     return r ? r : job_record_set(d->record, now);
 }
 
@@ -156,7 +156,7 @@ static int take_progress(struct drive *d, struct job_pass *p)
     return r;
 }
 
-/* ---- passes ----------------------------------------------------------------------------------------------------------------------- */
+/* ---- passes ----------------------------------------------------------------------------------------------------- */
 
 static const struct job_steps *steps_of(const struct rec_job *job)
 {
@@ -220,7 +220,7 @@ static void pass_ended(struct rec_job *job, enum job_pass_kind next)
     }
     job->pass = next == JOB_PASS_MEND && job->mends++ < MENDS_MAX ? JOB_PASS_MEND : JOB_PASS_CHECK;
     job->members = job->cursor_path = job->cursor_name.n = 0;
-    job->settled = (struct rec_job_counters){0};
+    job->settled = (struct rec_job_counters){};
 }
 
 /* Monitors a pass until it has ended or the job is no longer running. */
@@ -301,7 +301,7 @@ static int run_passes(struct drive *d)
 
 int job_drive(const struct job_driver *driver, struct job_record *record, const struct rec_job_spec *spec)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct rec_job_spec stored_spec;
     struct drive d = {.driver = driver,
                       .spec = spec ? spec : &stored_spec,

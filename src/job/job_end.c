@@ -52,7 +52,7 @@ bool job_etag_is_checksum(const char *etag)
     return n == md5_digits && strspn(etag, "0") < n && (!etag[n] || etag[n] == '-');
 }
 
-/* ---- waiting for a store ------------------------------------------------------------------------------------------------------ */
+/* ---- waiting for a store ---------------------------------------------------------------------------------------- */
 
 /* One blocking call to a store: a write if `write` is set, or else a listing if each() is set, or else a stat. */
 struct call {
@@ -185,7 +185,7 @@ int job_end_stat(const struct job_end *e, const char *name, struct job_entry *re
     return r;
 }
 
-/* ---- opening and closing -------------------------------------------------------------------------------------------------------- */
+/* ---- opening and closing ---------------------------------------------------------------------------------------- */
 
 struct opening {
     struct job_end *end;
@@ -258,7 +258,7 @@ static int note_entry(const struct ufs_entry *entry, void *any)
  * parent directory. */
 static int is_directory(const struct job_end *e, char *why)
 {
-    struct job_entry entry = {0};
+    struct job_entry entry = {};
     bool any = false;
     int r = e->ufs ? job_end_list(e, "", "", NULL, 1, note_entry, &any, why) : job_end_stat(e, "", &entry, why);
     return r < 0 ? r : any || entry.type == UFS_DIRECTORY;

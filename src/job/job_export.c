@@ -11,7 +11,7 @@ static int export_begin(void *pass, struct job_item *item)
     struct job_pass *p = pass;
     struct msg_writeback_wait m = {.head = client_thread_head(), .inode = item->inode, .flags = WRITEBACK_HURRY};
     for (; !*client_thread.give_up; m.flags = 0) {
-        struct buf body cleanup(buf_fini) = {0};
+        struct buf body cleanup(buf_fini) = {};
         struct msg_writeback_wait_response a;
         int r = client_query(p->cv, MSG_writeback_wait, msg_writeback_wait_desc(), &m, 0, &body);
         r = r ? r : msg_writeback_wait_response_decode(body.p, body.n, &a);

@@ -33,7 +33,7 @@ static bool never_expires(const struct rec_attachment *a)
 
 static int find_unexpiring(struct job_pass *p)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_attachment_list request = {.head = client_thread_head()};
     struct msg_attachment_list_response list;
     int r = client_query(p->cv, MSG_attachment_list, msg_attachment_list_desc(), &request, 0, &body);

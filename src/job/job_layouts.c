@@ -18,7 +18,7 @@ struct layouts {
 /* Fetches a page of layouts. After an error, each file requests its own layout. */
 static void layouts_fetch(struct layouts *l, struct curvine *cv, uint64_t inode)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     const struct msg_catalog_page request = {.head = client_thread_head(), .inode = inode};
     struct msg_catalog_page_response a;
     if (client_query(cv, MSG_catalog_page, msg_catalog_page_desc(), &request, 0, &body) < 0 ||
@@ -49,7 +49,7 @@ static struct job_layout layouts_find(struct layouts *all, struct curvine *cv, u
 
 struct job_layout job_layouts_find(struct job_pass *p, const struct job_item *item)
 {
-    struct job_layout found = {0};
+    struct job_layout found = {};
     pthread_mutex_lock(&p->layouts_mutex);
     if (item->in_catalog && (p->layouts = p->layouts ?: calloc(PAGES_KEPT, sizeof(*p->layouts))))
         found = layouts_find(p->layouts, p->cv, item->inode);

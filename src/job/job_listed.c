@@ -115,7 +115,7 @@ int job_listed_each(struct job_pass *p, struct text paths, const struct job_end 
     b->to = to;
     b->as = client_thread;
     b->query_if_unknown = (job->kind == JOB_FREE || job->kind == JOB_UNPIN) && job->pass == JOB_PASS_WORK;
-    struct directories directories cleanup(directories_fini) = {0};
+    struct directories directories cleanup(directories_fini) = {};
     /* Only files are wanted, so a HEAD can replace a listing. */
     if (!to && b->as.fresh_ms && !(job->flags & JOB_RECURSIVE)) {
         b->as.head_flags |= OP_WANTS_FILE;
@@ -170,7 +170,7 @@ static int add_file(struct job_pass *p, const struct job_listed *l, const char *
 
 static int add_tree(struct job_pass *p, const struct job_listed *l)
 {
-    struct job_walk w cleanup(job_walk_fini) = {0};
+    struct job_walk w cleanup(job_walk_fini) = {};
     int r = job_walk_init(&w, &p->ends.from, p->spec, l->path, l->from.entry.inode, l->after);
     for (int found; r == 0 && (found = job_walk_next(&w)) != 0;)
         r = found > 0 ? add_file(p, l, w.name, &w.entry, w.is_read_only)

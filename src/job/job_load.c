@@ -89,7 +89,7 @@ static int request_from_holder(struct job_pass *p, const struct part *part, stru
                           : job_workers_call_owner(p, place->block.inode, place->block.index, &owner, c);
 }
 
-/* ---- the parts of a file ---------------------------------------------------------------------------------------------------------- */
+/* ---- the parts of a file ---------------------------------------------------------------------------------------- */
 
 struct splitting {
     struct job_pass *pass;
@@ -171,7 +171,7 @@ static bool is_whole_file_of_hub(const struct job_pass *p, const struct job_item
     return job_digest_is_hub(p, b->attachment) && range.end - range.begin == b->file_bytes;
 }
 
-/* ---- load and pin ------------------------------------------------------------------------------------------------------------------- */
+/* ---- load and pin ----------------------------------------------------------------------------------------------- */
 
 /* Fetches a block within an adaptive limit on concurrent fetches (slots). A block that is being fetched cannot be
  * evicted, so a small cache takes fewer blocks at once than there are threads. A block that finds no space lowers the
@@ -213,7 +213,7 @@ static int fill_with_retries(struct job_pass *p, const struct part *part, const 
 {
     uint64_t moved_ms = part->error ? part->requested_ms : clock_ms();
     for (unsigned failures = 0, attempt = 0;; attempt++) {
-        struct msg_block_fill_response a = {0};
+        struct msg_block_fill_response a = {};
         struct job_call c cleanup(job_call_fini) = {MSG_block_fill, m, &a};
         const int r = !attempt && part->error ? part->error : fill_in_slot(p, part, &c);
         /* If several workers load this block, they may wait for one download from the store. `missed` counts its bytes
@@ -275,7 +275,7 @@ static int load_part(void *pass, struct job_item *item, uint32_t number)
 static void take_response(struct job_pass *p, struct job_item *item, const struct client_question *q)
 {
     struct part *part = item->data;
-    struct msg_block_fill_response a = {0};
+    struct msg_block_fill_response a = {};
     int r = q->result;
     if (r == 0 || r == -CV_STORE_WORKS)
         r = msg_block_fill_response_decode(q->response.p, q->response.n, &a) ?: q->result;
@@ -375,7 +375,7 @@ static int load_walk(void *pass)
 const struct job_steps job_load_steps = {
     .walk = load_walk, .begin = load_begin, .part = load_part, .end = load_end, .group = load_group};
 
-/* ---- verify --------------------------------------------------------------------------------------------------------------------------- */
+/* ---- verify ----------------------------------------------------------------------------------------------------- */
 
 /* Returns whether the pass reads the cached bytes. Otherwise it only checks that they are there. */
 static bool is_deep(const struct job_pass *p)

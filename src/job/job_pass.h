@@ -86,7 +86,7 @@ extern const struct job_steps job_load_steps, job_verify_steps, job_free_steps, 
  * left() gets a note for each upload whose parts stay in the store. */
 void job_copy_stop(struct job_pass *p, bool keep, int (*left)(const struct rec_job_note *note, void *arg), void *arg);
 
-/* --- job_listed.c --------------------------------------------------------------------------------------------------------------- */
+/* --- job_listed.c ------------------------------------------------------------------------------------------------ */
 
 struct job_listed {
     uint32_t number;
@@ -110,7 +110,7 @@ int job_listed_fail(struct job_pass *p, struct job_item *item, int error, const 
 /* The walk() step of jobs without JOB_TWO_ENDS: adds an item for each regular file of the namespace. */
 int job_listed_walk(void *pass);
 
-/* --- job_layouts.c -------------------------------------------------------------------------------------------------------------- */
+/* --- job_layouts.c ----------------------------------------------------------------------------------------------- */
 
 struct job_layout {
     /* The file's size, and the version of its object; base_version is 0 if the layout is not known. */
@@ -122,7 +122,7 @@ struct job_layout {
 /* Returns the layout of an item's file. May send a request to the leader. Any thread of the pass. */
 struct job_layout job_layouts_find(struct job_pass *p, const struct job_item *item);
 
-/* --- job_digest.c --------------------------------------------------------------------------------------------------------------- */
+/* --- job_digest.c ------------------------------------------------------------------------------------------------ */
 
 int job_digest_find_hubs(struct job_pass *p);
 bool job_digest_is_hub(const struct job_pass *p, uint32_t attachment);
@@ -131,7 +131,7 @@ bool job_digest_is_hub(const struct job_pass *p, uint32_t attachment);
  * a read, each with a note. */
 int job_digest_check(struct job_pass *p, struct job_item *item);
 
-/* --- job_workers.c -------------------------------------------------------------------------------------------------------------- */
+/* --- job_workers.c ----------------------------------------------------------------------------------------------- */
 
 int job_workers_refresh(struct job_pass *p);
 
@@ -178,7 +178,7 @@ int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_stat
  * and returns whether the trash has shrunk. */
 bool job_workers_await_trash(struct job_pass *p);
 
-/* --- job_pin.c ------------------------------------------------------------------------------------------------------------------ */
+/* --- job_pin.c --------------------------------------------------------------------------------------------------- */
 
 /* Computes how much the job may pin, with job_workers_query_cache(). Call this before the first item. */
 int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret);

@@ -111,7 +111,7 @@ int job_pin_expect(struct job_pass *p, uint64_t size)
     if (!p->pin_space_is_estimate)
         return 0;
     if (size > p->pin_space_unlisted / copies)
-        return job_run_wait_idle(p->run) ?: compute_space(p, true, &(struct job_cache_state){0});
+        return job_run_wait_idle(p->run) ?: compute_space(p, true, &(struct job_cache_state){});
     p->pin_space_unlisted -= size * copies;
     return 0;
 }

@@ -14,12 +14,12 @@
 void job_record_fini(struct job_record *r)
 {
     buf_fini(&r->body);
-    *r = (struct job_record){0};
+    *r = (struct job_record){};
 }
 
 int job_record_set(struct job_record *r, const struct rec_job *job)
 {
-    struct buf body = {0};
+    struct buf body = {};
     int e = rec_job_encode(job, &body);
     if (e < 0)
         return e;
@@ -38,7 +38,7 @@ static int list_jobs(struct curvine *cv, uint64_t after, uint32_t max, struct bu
 
 int job_record_get(struct curvine *cv, uint64_t id, struct job_record *ret)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_job_list_response a;
     int r = list_jobs(cv, id - 1, 1, &body, &a);
     if (r < 0)
@@ -53,7 +53,7 @@ int job_record_each(struct curvine *cv, int (*each)(const struct rec_job *job, v
 {
     struct msg_job_list_response a = {.more = 1};
     for (uint64_t after = 0; a.more;) {
-        struct buf body cleanup(buf_fini) = {0};
+        struct buf body cleanup(buf_fini) = {};
         int r = list_jobs(cv, after, 0, &body, &a);
         if (r < 0)
             return r;
@@ -69,7 +69,7 @@ int job_record_each(struct curvine *cv, int (*each)(const struct rec_job *job, v
 
 int job_record_put(struct curvine *cv, struct rec_job *job, uint32_t page, struct text content)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_job_put m = {.head = client_thread_head(), .job = *job, .page = page, .content = content};
     struct msg_job_put_response a;
     m.job.version++;
@@ -121,7 +121,7 @@ static int put_spec(struct curvine *cv, struct rec_job *job, const struct rec_jo
 
 int job_record_create(struct curvine *cv, struct rec_job *job, const struct rec_job_spec *spec)
 {
-    struct buf from cleanup(buf_fini) = {0}, to cleanup(buf_fini) = {0};
+    struct buf from cleanup(buf_fini) = {}, to cleanup(buf_fini) = {};
     struct rec_job_spec stored = *spec;
     int r = encrypt_params(cv, &stored.from.params, &from);
     r = r ? r : encrypt_params(cv, &stored.to.params, &to);
@@ -130,7 +130,7 @@ int job_record_create(struct curvine *cv, struct rec_job *job, const struct rec_
 
 static int append_page(struct curvine *cv, uint64_t id, uint32_t page, struct buf *out)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_job_page m = {.head = client_thread_head(), .id = id, .page = page};
     struct msg_job_page_response a;
     int r = client_query(cv, MSG_job_page, msg_job_page_desc(), &m, REQUEST_MS, &body);
@@ -153,7 +153,7 @@ int job_record_notes(struct curvine *cv, const struct rec_job *job, uint32_t fir
     if (first >= job->notes)
         return 0;
     for (uint32_t at = first - first % JOB_PAGE_NOTE_COUNT; r == 0 && at < job->notes; at += JOB_PAGE_NOTE_COUNT) {
-        struct buf page cleanup(buf_fini) = {0};
+        struct buf page cleanup(buf_fini) = {};
         r = append_page(cv, job->id, JOB_PAGE_NOTES + at / JOB_PAGE_NOTE_COUNT, &page);
         const struct wire_list notes = wire_list_of(&page, r == 0 ? min(job->notes - at, JOB_PAGE_NOTE_COUNT) : 0);
         uint32_t number = at;

@@ -35,7 +35,7 @@ struct job_run {
     uint32_t new_notes, all_notes;
 };
 
-/* ---- items -------------------------------------------------------------------------------------------------------------------- */
+/* ---- items ------------------------------------------------------------------------------------------------------ */
 
 struct job_item *job_item_new(uint32_t path_number, const char *top, const char *listed, const char *below)
 {
@@ -162,7 +162,7 @@ static void item_end(struct job_run *run, struct job_item *item)
         pthread_cond_signal(&run->window_shrank);
 }
 
-/* ---- threads: each function holds the mutex, except while a step runs ----------------------------------------------------------- */
+/* ---- threads: each function holds the mutex, except while a step runs ------------------------------------------- */
 
 static void work(struct thread_task *task);
 
@@ -302,7 +302,7 @@ static void *walk(void *arg)
     return NULL;
 }
 
-/* ---- the bandwidth limit ---------------------------------------------------------------------------------------------------------- */
+/* ---- the bandwidth limit ---------------------------------------------------------------------------------------- */
 
 uint64_t job_run_limit(const struct job_run *run)
 {
@@ -313,7 +313,7 @@ void job_run_set_limit(struct job_run *run, uint64_t bytes_per_second)
 {
     pthread_mutex_lock(&run->mutex);
     if (atomic_exchange(&run->limit, bytes_per_second) != bytes_per_second)
-        run->rate = (struct rate){0};
+        run->rate = (struct rate){};
     pthread_cond_broadcast(&run->pace);
     pthread_mutex_unlock(&run->mutex);
 }
@@ -345,7 +345,7 @@ void job_run_refund(struct job_run *run, uint64_t bytes)
     pthread_mutex_unlock(&run->mutex);
 }
 
-/* ---- the run ------------------------------------------------------------------------------------------------------------------------ */
+/* ---- the run ---------------------------------------------------------------------------------------------------- */
 
 int job_run_start(const struct job_run_options *o, struct job_run **ret)
 {

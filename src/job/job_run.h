@@ -96,7 +96,7 @@ struct job_run_view {
  * passed since the last call, as a list of job_note. Returns the number of those notes. */
 uint32_t job_run_view(struct job_run *run, struct job_run_view *ret, struct buf *notes);
 
-/* --- for steps ------------------------------------------------------------------------------------------------------------------ */
+/* --- for steps --------------------------------------------------------------------------------------------------- */
 
 /* Allocates an item whose path joins the arguments `top`, `listed` and `below` with '/'. NULL: no memory, which
  * job_run_add() reports. */

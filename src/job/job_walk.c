@@ -19,7 +19,7 @@
  * directory after our deadline. */
 #define LIST_TRIES 20
 
-/* ---- the namespace ------------------------------------------------------------------------------------------------------------ */
+/* ---- the namespace ---------------------------------------------------------------------------------------------- */
 
 /* Sets w->name to a path of the tree walker without its leading '/'. A subdirectory's name gets a trailing '/'. Returns
  * whether the name fits. */
@@ -78,7 +78,7 @@ static int namespace_step(struct job_walk *w)
     return r;
 }
 
-/* ---- a store -------------------------------------------------------------------------------------------------------------------- */
+/* ---- a store ---------------------------------------------------------------------------------------------------- */
 
 /* Appends an entry to the page, which is a sequence of job_entry, each followed by its name and a zero. */
 static int keep_object(const struct ufs_entry *e, void *arg)
@@ -112,7 +112,7 @@ static int list_page(struct job_walk *w, struct ufs_cursor *c, int (*each)(const
  * listing seems to have skipped. So the order must be known before the first name is used. */
 static int list_and_check(struct job_walk *w)
 {
-    struct ufs_cursor rest cleanup(ufs_cursor_fini) = {0};
+    struct ufs_cursor rest cleanup(ufs_cursor_fini) = {};
     int r = 1;
     for (unsigned i = 0; r > 0 && i < KEPT_PAGES && !w->cursor.by_levels; i++)
         r = list_page(w, &w->cursor, keep_object);

@@ -18,7 +18,7 @@
 
 int job_workers_refresh(struct job_pass *p)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     int r = cluster_map_get(p->cv, &map);
     if (r == 0 && p->began.job.kind == JOB_PIN) /* the pin budget depends on the space of all workers */
         r = cluster_map_settle(p->cv, &map);
@@ -27,7 +27,7 @@ int job_workers_refresh(struct job_pass *p)
     pthread_mutex_lock(&p->mutex);
     cluster_map_fini(&p->map);
     p->map = map;
-    map = (struct cluster_map){0};
+    map = (struct cluster_map){};
     p->map_ms = clock_ms();
     pthread_mutex_unlock(&p->mutex);
     return 0;
@@ -203,7 +203,7 @@ int job_workers_query_cache(struct job_pass *p, bool pins, struct job_cache_stat
 
 static uint64_t trash_excess(struct job_pass *p)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     return cluster_map_get(p->cv, &map) == 0 ? space_trash_excess(&map.response.space) : 0;
 }
 

@@ -88,7 +88,7 @@ static void rivals_add(struct rivals *r, struct lock_waiter *w)
 
 static struct rivals rivals_of(const struct lock_queue *queue)
 {
-    struct rivals r = {0};
+    struct rivals r = {};
     if (queue)
         list_for_each (e, &queue->waiters)
             rivals_add(&r, list_entry(e, struct lock_waiter, of_queue));
@@ -285,7 +285,7 @@ void locker_end(struct locks *t, uint64_t session)
 
 int locks_init(struct locks *t)
 {
-    *t = (struct locks){0};
+    *t = (struct locks){};
     bool failed = link_table_init(&t->table.holders) < 0 || link_table_init(&t->lockers) < 0 ||
                   link_table_init(&t->queues) < 0 || link_table_init(&t->waiters) < 0;
     return failed ? -ENOMEM : 0;

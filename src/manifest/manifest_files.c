@@ -136,7 +136,7 @@ static int scan_file(const char *dir, const char *name, struct manifest *m)
 
 int manifest_scan(const char *dir, struct manifest *m)
 {
-    struct names names cleanup(names_fini) = {0};
+    struct names names cleanup(names_fini) = {};
     int r = list_names(dir, &names);
     for (uint32_t i = 0; r == 0 && i < names.count; i++)
         if (is_data(names.list[i]))
@@ -175,7 +175,7 @@ int manifest_sync_dir(const char *dir)
 
 int manifest_write(const char *dir, const struct manifest *m)
 {
-    struct buf bytes cleanup(buf_fini) = {0};
+    struct buf bytes cleanup(buf_fini) = {};
     int r = manifest_encode(m, &bytes);
     return r < 0 ? r : file_replace_in(dir, MANIFEST_FILE, &(struct file_content){bytes.p, bytes.n, 0600});
 }
@@ -283,7 +283,7 @@ int manifest_sync(const char *dir, const struct manifest *m)
 
 int manifest_remove_dir(const char *dir)
 {
-    struct names names cleanup(names_fini) = {0};
+    struct names names cleanup(names_fini) = {};
     int r = list_names(dir, &names);
     if (r < 0)
         return r == -ENOENT ? 0 : r;

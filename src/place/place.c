@@ -96,7 +96,7 @@ const struct place_member *place_another(const struct place_member *members, uns
                                          uint32_t index, const struct place_member *have, unsigned have_count)
 {
     const struct place_member *best = NULL;
-    struct score best_score = {0};
+    struct score best_score = {};
     unsigned best_neighbours = 0;
     for (const struct place_member *m = members; m < members + count; m++) {
         unsigned neighbours = 0; /* replicas in the candidate's rack */

@@ -68,7 +68,7 @@ void heat_pack(const struct heat *h, struct rows *w)
 
 struct heat heat_unpack(struct row row)
 {
-    struct heat h = {0};
+    struct heat h = {};
     for (struct cell c; cell_next(&row.cells, &c);)
         switch (c.field) {
         case F_id: h.inode = c.number; break;

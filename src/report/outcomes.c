@@ -18,7 +18,7 @@ void outcomes_pack(struct outcomes *o, enum row_kind kind, uint64_t id, struct r
         rows_number(w, F_errors, o->failed);
         rows_number(w, F_code, (uint64_t)-o->error);
     }
-    *o = (struct outcomes){0};
+    *o = (struct outcomes){};
 }
 
 struct outcomes outcomes_of(struct row row)

@@ -42,7 +42,7 @@ void reporter_begin(struct reporter *r)
     uint64_t now = clock_ns();
     r->span_ns = now - r->reported_ns;
     r->reported_ns = now;
-    r->own = (struct times){0};
+    r->own = (struct times){};
     rows_clear(&r->rows);
 }
 
@@ -149,7 +149,7 @@ static unsigned thousandths_of(const struct reporter *r, const struct loop_busy 
 static void report_loops(struct reporter *r)
 {
     struct loops_busy *before cleanup(freep) = r->loops;
-    struct buf names cleanup(buf_fini) = {0};
+    struct buf names cleanup(buf_fini) = {};
     r->loops = malloc(sizeof(*r->loops));
     if (!r->loops)
         return;

@@ -122,9 +122,9 @@ static void note_record(struct scan *s, const uint8_t head[RECORD_HEAD])
 
 static struct scan scan_file(const char *path)
 {
-    struct buf file cleanup(buf_fini) = {0};
-    struct scan s = {0};
-    uint8_t head[RECORD_HEAD] = {0};
+    struct buf file cleanup(buf_fini) = {};
+    struct scan s = {};
+    uint8_t head[RECORD_HEAD] = {};
     size_t at = 0, have = 0;
     if (file_read_whole(path, INT_MAX, &file) < 0)
         return s;
@@ -184,7 +184,7 @@ static int by_number(const struct dirent **a, const struct dirent **b)
 
 static struct logs list_logs(const char *dir)
 {
-    struct logs l = {0};
+    struct logs l = {};
     l.count = max(scandir(dir, &l.names, is_log, by_number), 0);
     return l;
 }
@@ -197,7 +197,7 @@ static const char *log_path(const char *dir, const struct logs *l, int i, char p
 
 static bool find_manifest(const char *dir, char path[PATH_MAX])
 {
-    struct buf current cleanup(buf_fini) = {0};
+    struct buf current cleanup(buf_fini) = {};
     snprintf(path, PATH_MAX, "%s/CURRENT", dir);
     if (file_read_whole(path, NAME_MAX, &current) < 0 ||
         fnmatch("MANIFEST-*\n", (const char *)current.p, FNM_PATHNAME) != 0)

@@ -116,5 +116,5 @@ void rdma_caller_init(struct rdma_caller *c, struct loop *loop, struct rpc_conn 
 void rdma_caller_fini(struct rdma_caller *c)
 {
     release_path(c);
-    *c = (struct rdma_caller){0};
+    *c = (struct rdma_caller){};
 }

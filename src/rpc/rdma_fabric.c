@@ -313,7 +313,7 @@ static void complete(struct endpoint *e, const void *context, int result)
 static bool reap_one(struct endpoint *e)
 {
     struct fi_cq_entry good;
-    struct fi_cq_err_entry bad = {0};
+    struct fi_cq_err_entry bad = {};
     const ssize_t n = fi_cq_read(e->cq, &good, 1);
     if (n == 1)
         complete(e, good.op_context, 0);

@@ -125,7 +125,7 @@ static void check_idle_soon(struct rpc_client *c)
         loop_timer_start(c->loop, &c->timer, 0);
 }
 
-/* ---- the end of a call ------------------------------------------------------------------------------------------------ */
+/* ---- the end of a call ------------------------------------------------------------------------------------------ */
 
 static bool lends(const struct rpc_call *call)
 {
@@ -276,7 +276,7 @@ static void fail_all(struct rpc_client *c, struct list *calls, int result)
         call_end(list_entry(failed.next, struct rpc_call, link), result, NULL);
 }
 
-/* ---- sending ------------------------------------------------------------------------------------------------------------ */
+/* ---- sending ---------------------------------------------------------------------------------------------------- */
 
 static struct frame_header header_of(struct rpc_client *c, struct rpc_call *call, uint64_t index)
 {
@@ -428,7 +428,7 @@ void rpc_client_call(struct rpc_client *c, struct rpc_call *call, uint16_t type,
         note_sent(c, call, rpc_conn_send(c->conn, &header, desc, record));
         return;
     }
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     int r = desc ? wire_encode(desc, record, &body) : 0;
     if (r < 0) {
         begin_call(c, call, type, deadline_ns);
@@ -597,7 +597,7 @@ static void on_frame(struct rpc_conn *conn, const struct rpc_frame *f, void *use
         c->options.one_way(c, f, c->options.user);
 }
 
-/* ---- connecting ------------------------------------------------------------------------------------------------------------ */
+/* ---- connecting ------------------------------------------------------------------------------------------------- */
 
 static void free_now(struct loop_job *job)
 {

@@ -181,7 +181,7 @@ struct net_address rpc_conn_address(const struct rpc_conn *c, bool of_peer)
 {
     struct net_address a = {.n = sizeof(a.storage)};
     int r = of_peer ? getpeername(c->fd, &a.any, &a.n) : getsockname(c->fd, &a.any, &a.n);
-    return r < 0 ? (struct net_address){0} : a;
+    return r < 0 ? (struct net_address){} : a;
 }
 
 bool rpc_conn_has_tls(const struct rpc_conn *c)

@@ -119,7 +119,7 @@ static int close_sink(struct rpc_conn *c, struct rpc_frame *f, uint32_t head)
 {
     f->data = c->sink.p;
     conn_release_sink(c);
-    c->sink = (struct conn_sink){0};
+    c->sink = (struct conn_sink){};
     c->expects_sink = true;
     if (f->data)
         return deliver(c, f, head);
@@ -133,7 +133,7 @@ static int take_frame(struct rpc_conn *c)
     uint32_t held = c->in_filled - c->in_taken;
     if (held < FRAME_HEADER_SIZE)
         return reserve_frame(c, FRAME_HEADER_SIZE);
-    struct rpc_frame f = {0};
+    struct rpc_frame f = {};
     int r = frame_decode(c->in + c->in_taken, &f.header);
     if (r < 0)
         return r;

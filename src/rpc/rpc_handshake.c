@@ -76,7 +76,7 @@ static int send_step(struct handshake *h, uint16_t type, const void *message)
 
 static int send_and_note(struct handshake *h, const struct frame_header *header, const void *message)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     int r = wire_encode(message_desc(header->type), message, &body);
     r = r ? r : add_to_transcript(h, body.p, (uint32_t)body.n);
     return r ? r : rpc_conn_send_body(h->conn, header, body.p, (uint32_t)body.n);
@@ -176,8 +176,8 @@ static struct rpc_frame stored_greeting(const struct handshake *h)
 
 static int read_greeting(const struct handshake *h, const struct rpc_frame *f, struct greeting *ret)
 {
-    struct msg_hello hello = {0};
-    struct msg_peer_hello peer = {0};
+    struct msg_hello hello = {};
+    struct msg_peer_hello peer = {};
     bool of_journal = h->o.greeting == MSG_peer_hello;
     int r = decode(f, h->o.greeting, of_journal ? (void *)&peer : (void *)&hello);
     const struct text offer = of_journal ? peer.nonce : hello.nonce;
@@ -546,7 +546,7 @@ static void host_of(const char *address, char out[HOST_SIZE])
 int rpc_handshake_connect(struct loop *loop, struct rpc_conn *c, struct auth_ring *ring, const char *address,
                           bool wants_tls, const struct frame_header *header, const void *greeting)
 {
-    struct buf offer cleanup(buf_fini) = {0};
+    struct buf offer cleanup(buf_fini) = {};
     char nonce[NONCE_SIZE];
     struct handshake *h = handshake_new(loop, c, &(struct rpc_accept){.ring = ring});
     if (!h)

@@ -62,7 +62,7 @@ struct rpc_leader {
     void *closed_arg;
 };
 
-/* ---- incarnations ----------------------------------------------------------------------------------------------------- */
+/* ---- incarnations ----------------------------------------------------------------------------------------------- */
 
 static void search_leader(struct rpc_leader *l);
 static void query_one(struct master_link *s);
@@ -165,7 +165,7 @@ static void on_query_done(struct rpc_call *call, int result, const struct rpc_fr
 {
     struct master_link *s = container_of(call, struct master_link, query);
     struct rpc_leader *l = s->leader;
-    struct msg_leader_response a = {0};
+    struct msg_leader_response a = {};
     if (l->state == CLOSING)
         return;
     if (result == 0)

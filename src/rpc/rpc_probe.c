@@ -162,7 +162,7 @@ int rpc_probe(const struct msg_net_probe *m, struct buf *response)
     if (m->targets.count > PROBE_TARGETS_MAX)
         return -EINVAL;
     struct probe *probes cleanup(freep) = calloc(m->targets.count + 1, sizeof(*probes));
-    struct buf results cleanup(buf_fini) = {0};
+    struct buf results cleanup(buf_fini) = {};
     uint32_t n = 0;
     int r = 0;
     if (!probes)
@@ -185,7 +185,7 @@ int rpc_probe(const struct msg_net_probe *m, struct buf *response)
                  : msg_net_probe_response_encode(&(struct msg_net_probe_response){wire_list_of(&results, n)}, response);
 }
 
-/* ---- in a daemon -------------------------------------------------------------------------------------------------- */
+/* ---- in a daemon ------------------------------------------------------------------------------------------------ */
 
 static struct {
     atomic_bool busy; /* the thread that sets this flag owns the other fields */

@@ -36,7 +36,7 @@ static bool evict_stranger(struct rpc_server *s)
     return true;
 }
 
-/* ---- frames of a connection --------------------------------------------------------------------------------------------- */
+/* ---- frames of a connection ------------------------------------------------------------------------------------- */
 
 static bool only_pings(const struct rpc_peer *p)
 {
@@ -176,7 +176,7 @@ static void on_closed(struct rpc_conn *c, int reason, void *user)
 
 static const struct rpc_conn_ops conn_ops = {.frame = on_frame, .closed = on_closed};
 
-/* ---- connections and listeners --------------------------------------------------------------------------------------------- */
+/* ---- connections and listeners ---------------------------------------------------------------------------------- */
 
 static void on_hello_late(struct loop_timer *timer)
 {

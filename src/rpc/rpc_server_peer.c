@@ -13,7 +13,7 @@
 #define DAEMONS_PART           16  /* one in so many connections is reserved for daemons */
 #define CLIENT_CONNECTIONS_MIN 64u /* one client may have half of all connections, but at least so many */
 
-/* ---- stopping ------------------------------------------------------------------------------------------------------- */
+/* ---- stopping --------------------------------------------------------------------------------------------------- */
 
 static void end_now(struct loop_job *job)
 {

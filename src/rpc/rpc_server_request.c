@@ -12,7 +12,7 @@
 
 #define SMALL_BYTES 1024 /* bodies and data up to this live in the request's own memory */
 
-/* ---- requests --------------------------------------------------------------------------------------------------------- */
+/* ---- requests --------------------------------------------------------------------------------------------------- */
 
 static void request_release(struct rpc_server *s, struct rpc_request *q)
 {

@@ -46,7 +46,7 @@ struct check_in {
 
 static void schedule_next(struct check_in *c, uint32_t after_ms);
 
-/* ---- responses ----------------------------------------------------------------------------------------------------- */
+/* ---- responses -------------------------------------------------------------------------------------------------- */
 
 static void next_master(void *arg)
 {
@@ -122,11 +122,11 @@ static void on_response(struct rpc_call *call, int result, const struct rpc_fram
                                                                        : min(max(a.next_ms, CHECK_IN_MS), NEXT_MAX_MS));
 }
 
-/* ---- requests ------------------------------------------------------------------------------------------------------ */
+/* ---- requests --------------------------------------------------------------------------------------------------- */
 
 static void take_slow(struct check_in *c)
 {
-    struct buf hops cleanup(buf_fini) = {0};
+    struct buf hops cleanup(buf_fini) = {};
     for (struct slow_op s; slow_take(&s); hops.n = 0) {
         uint32_t count = 0;
         for (int i = 0; i < HOP_COUNT; i++)
@@ -185,7 +185,7 @@ static uint64_t first_certificate_due(const struct check_in *c)
 static void send_check_in(struct loop_timer *timer)
 {
     struct check_in *c = container_of(timer, struct check_in, timer);
-    struct buf unapplied cleanup(buf_fini) = {0};
+    struct buf unapplied cleanup(buf_fini) = {};
     if (!c->client && connect_to_master(c) < 0)
         return next_master(c);
     if (!c->slow_count)

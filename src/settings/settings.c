@@ -103,7 +103,7 @@ static int write_copy(const char *path, struct text encoded)
 void settings_load(struct settings *s)
 {
     char dir[PATH_MAX - sizeof(COPY_NAME)], path[PATH_MAX];
-    struct buf content cleanup(buf_fini) = {0};
+    struct buf content cleanup(buf_fini) = {};
     s->dir(s->arg, dir, sizeof(dir));
     snprintf(path, sizeof(path), "%s/" COPY_NAME, dir);
     int r = file_read_whole(path, RECORD_VALUE_MAX, &content);

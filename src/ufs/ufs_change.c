@@ -145,7 +145,7 @@ static bool is_implied(const char *line, struct text key)
  * will name them. */
 static void drop_description(struct ufs_change *c)
 {
-    struct buf lines cleanup(buf_fini) = {0};
+    struct buf lines cleanup(buf_fini) = {};
     ufs_print(&lines, TEXT_FMT, TEXT_ARG(c->w.attributes.description));
     for (const char *line = ufs_string(&lines), *end; (end = strchr(line, '\n')); line = end + 1)
         if (!is_implied(line, c->w.key))

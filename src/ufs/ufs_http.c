@@ -173,7 +173,7 @@ static void end_request(struct ufs_http_request *q)
         t->sendings > 1 || (t->sendings && t->code != CURLE_OK && t->sent == t->send_bytes && t->status < 300);
     q->location = take(t->location);
     q->text = t->text;
-    t->text = (struct buf){0};
+    t->text = (struct buf){};
     loop_timer_stop(h->loop, &q->timer);
     note_health(q, t);
     const bool throttled = store_outcome_of(q->status) == OUTCOME_THROTTLED;
@@ -210,7 +210,7 @@ static struct transfer_window window_at(const struct ufs_http_request *q, uint64
     if (!q->body || at >= body_end(q))
         return (struct transfer_window){q->after.p, body_end(q), q->after.n};
     const struct transfer_window w = {q->body->window, q->before.n + q->body->at, q->body->n};
-    return at >= w.at && at < w.at + w.n ? w : (struct transfer_window){0};
+    return at >= w.at && at < w.at + w.n ? w : (struct transfer_window){};
 }
 
 static void body_loaded(void *arg, int result)

@@ -94,7 +94,7 @@ void ufs_cursor_fini(struct ufs_cursor *c)
 {
     buf_fini(&c->last);
     buf_fini(&c->token);
-    *c = (struct ufs_cursor){0};
+    *c = (struct ufs_cursor){};
 }
 
 bool ufs_identity_equal(const struct ufs_identity *a, const struct ufs_identity *b)
@@ -231,7 +231,7 @@ void ufs_begin(struct ufs *u, struct ufs_op *op, void (*done)(struct ufs_op *))
     op->done = done;
     op->result = 0;
     op->message[0] = '\0';
-    op->entry = (struct ufs_entry){0};
+    op->entry = (struct ufs_entry){};
     op->bytes = 0;
     op->more = op->unordered = op->transient = false;
     op->state = NULL;

@@ -120,7 +120,7 @@ void ufs_meter_drain_directories(void (*each)(void *arg, const struct rec_direct
 {
     pthread_mutex_lock(&lock);
     const struct directories all = directories;
-    directories = (struct directories){0};
+    directories = (struct directories){};
     pthread_mutex_unlock(&lock);
     for (size_t i = 0; i < CHAINS; i++)
         for (struct directory *d = all.chains[i], *next; d; d = next) {

@@ -43,7 +43,7 @@ DEFINE_CLEANUP(struct ufs *, ufs_free)
 
 static int take_value(const struct ufs_param *p, char **ret, char *message, size_t size)
 {
-    struct buf clear cleanup(auth_buf_wipe) = {0};
+    struct buf clear cleanup(auth_buf_wipe) = {};
     const struct text issuer = auth_encrypted_issuer(text_of(p->value));
     int r = issuer.n ? auth_ring_decrypt(auth_process_ring(), text_of(p->name), text_of(p->value), &clear) : 0;
     if (r < 0) {
@@ -222,7 +222,7 @@ void ufs_replace(struct ufs *u, struct ufs *next, void (*closed)(void *arg), voi
     next->previous = u;
     ufs_busy(next);
     add_counters(&next->counters, &u->counters);
-    u->counters = (struct ufs_counters){0};
+    u->counters = (struct ufs_counters){};
     if (u->keyring)
         u->keyring_news(u->keyring);
     begin_close(u, closed, arg);

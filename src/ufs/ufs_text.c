@@ -83,7 +83,7 @@ bool ufs_is_word(const char *s)
 
 int ufs_time_parse(const char *s, int64_t *ret)
 {
-    struct tm tm = {0};
+    struct tm tm = {};
     const char *rest = strptime(s, "%Y-%m-%dT%H:%M:%S", &tm);
     int hours = 0, minutes = 0;
     if (!rest)
@@ -102,7 +102,7 @@ int ufs_time_parse(const char *s, int64_t *ret)
 
 uint64_t ufs_time_ns(const char *s)
 {
-    struct tm tm = {0};
+    struct tm tm = {};
     const time_t t = strptime(s, "%Y-%m-%dT%H:%M:%S", &tm) ? timegm(&tm) : 0;
     return t > 0 ? (uint64_t)t * NS_PER_S : 0;
 }

@@ -114,7 +114,7 @@ static void place_drop(struct ufs_paused *p)
         p->level = level_free(p->level);
     free(p->prefix);
     free(p->after);
-    *p = (struct ufs_paused){0};
+    *p = (struct ufs_paused){};
 }
 
 void ufs_tree_forget(struct ufs *u)
@@ -138,7 +138,7 @@ static void pause_walk(struct walk *w)
     place_drop(to);
     *to = w->place;
     to->until_ns = clock_ns() + PAUSED_MS * NS_PER_MS;
-    w->place = (struct ufs_paused){0};
+    w->place = (struct ufs_paused){};
 }
 
 /* Takes over the directories of a listing that paused at this position. Drops the paused listings that have expired. */

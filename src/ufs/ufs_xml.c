@@ -141,7 +141,7 @@ struct text xml_next(struct text *rest, const char *open, const char *close)
     const char *from = rest->n ? memmem(rest->p, rest->n, open, strlen(open)) : NULL, *end = rest->p + rest->n;
     const char *to = from ? memmem(from, (size_t)(end - from), close, strlen(close)) : NULL;
     if (!to)
-        return (struct text){0};
+        return (struct text){};
     *rest = (struct text){to, (uint32_t)(end - to)};
     return (struct text){from, (uint32_t)(to - from)};
 }

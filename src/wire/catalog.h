@@ -102,7 +102,7 @@ static inline void catalog_state_encode(const struct catalog_state *s, uint8_t o
 static inline struct catalog_state catalog_state_decode(const char *p, uint32_t n)
 {
     if (n < 32)
-        return (struct catalog_state){0};
+        return (struct catalog_state){};
     return (struct catalog_state){get_le64(p), get_le64(p + 8), get_le64(p + 16), get_le64(p + 24),
                                   n < CATALOG_STATE_SIZE ? 0 : get_le64(p + 32)};
 }

@@ -51,5 +51,5 @@ static inline void lease_mark_encode(struct lease_mark mark, uint8_t out[LEASE_M
 
 static inline struct lease_mark lease_mark_decode(const uint8_t *p, uint32_t n)
 {
-    return n < LEASE_MARK_SIZE ? (struct lease_mark){0} : (struct lease_mark){get_le64(p), p[8]};
+    return n < LEASE_MARK_SIZE ? (struct lease_mark){} : (struct lease_mark){get_le64(p), p[8]};
 }

@@ -154,7 +154,7 @@ int wire_encode(const struct wire_desc *d, const void *record, struct buf *b)
 int wire_list_append(const struct wire_desc *d, const void *record, struct buf *b)
 {
     size_t before = b->n;
-    uint8_t length[4] = {0};
+    uint8_t length[4] = {};
     int r = buf_append(b, length, sizeof(length));
     if (r < 0)
         return r;
@@ -253,7 +253,7 @@ static bool decode_field(const struct wire_field *f, struct reader *rd, void *re
         return decode_fields(f->nest(), &inner, at, keep);
     }
     case WIRE_LIST: {
-        struct wire_list l = {0};
+        struct wire_list l = {};
         if (!get_length(rd, &l.bytes) || !get_length(rd, &l.count) || !get(rd, l.bytes, &l.p))
             return false;
         if (!check_list(f->nest(), &l))

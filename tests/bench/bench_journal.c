@@ -185,7 +185,7 @@ static double cpu_seconds(void)
 
 static uint64_t counter_of(struct metrics *m, const char *name)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     check(metrics_write_text(m, &text), "metrics");
     check(buf_append(&text, "", 1), "metrics");
     char line[100];

@@ -165,7 +165,7 @@ static void next(struct lane *l)
 {
     struct client *c = l->client;
     uint64_t at = place(c, c->started++);
-    struct buf body = {0};
+    struct buf body = {};
     l->call.done = on_done;
     if (c->write) {
         struct msg_block_write m = {.block = block_of(at, 0), .offset = (uint32_t)(at % BLOCK), .crc = c->crc};
@@ -241,7 +241,7 @@ static double plainly(bool write, bool random, uint32_t n, uint32_t count, uint8
     return took;
 }
 
-/* ---- a bare server: 8 bytes name an offset, and sendfile answers ------------------------------------------------------ */
+/* ---- a bare server: 8 bytes name an offset, and sendfile answers ------------------------------------------------ */
 
 static void serve_barely(int listener, uint32_t n)
 {

@@ -135,7 +135,7 @@ static double small_round(const char *dir, const void *arg)
     return result;
 }
 
-/* ---- comparing --------------------------------------------------------------------------------------------------- */
+/* ---- comparing -------------------------------------------------------------------------------------------------- */
 
 static int by_value(const void *a, const void *b)
 {

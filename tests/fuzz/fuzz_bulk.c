@@ -208,7 +208,7 @@ static void say(struct input *in, uint16_t type, const void *body, size_t n, con
 #define SAY(in, name, data_, data_n_, ...)                                                                             \
     do {                                                                                                               \
         struct msg_bulk_##name m_ = {__VA_ARGS__};                                                                     \
-        struct buf b_ cleanup(buf_fini) = {0};                                                                         \
+        struct buf b_ cleanup(buf_fini) = {};                                                                          \
         if (msg_bulk_##name##_encode(&m_, &b_) == 0)                                                                   \
             say(in, MSG_bulk_##name, b_.p, b_.n, data_, data_n_, 0);                                                   \
     } while (0)
@@ -225,7 +225,7 @@ static void hear_needs(struct input *in)
 
 static void say_manifest(struct input *in, bool changed)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     uint8_t question[4096];
     if (buf_append(&b, encoded.p, encoded.n) < 0)
         return;

@@ -22,7 +22,7 @@ static void load_as(const char *name, const uint8_t *data, size_t size)
     struct config *again = NULL;
     r = config_new(curvine_sections, &again);
     assert(r == 0);
-    struct buf text = {0};
+    struct buf text = {};
     for (uint32_t i = 0; curvine_sections[i]; i++) {
         r = buf_printf(&text, "%s:\n", curvine_sections[i]->name);
         assert(r == 0);

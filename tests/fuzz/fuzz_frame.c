@@ -43,7 +43,7 @@ static void on_request(struct rpc_request *q, void *user)
     if (desc) {
         assert(desc->size <= sizeof(record));
         r = wire_decode(desc, q->body, q->header.body_len, record);
-        struct buf text = {0};
+        struct buf text = {};
         assert(r < 0 || wire_print(desc, record, &text) == 0);
         buf_fini(&text);
     }
@@ -77,7 +77,7 @@ static void stop_when_gone(struct loop_timer *timer)
     rpc_server_stop(rig.server, 1000, on_stopped, NULL);
 }
 
-/* ---- the script ---------------------------------------------------------------------------------------------------- */
+/* ---- the script ------------------------------------------------------------------------------------------------- */
 
 static uint8_t out[100000]; /* less than a socket takes at once */
 static size_t out_n;
@@ -102,7 +102,7 @@ static void put_frame(struct frame_header h, const void *body, const void *bulk)
 
 static void put_message(const struct wire_desc *desc, const void *record, uint64_t id)
 {
-    struct buf body = {0};
+    struct buf body = {};
     int r = wire_encode(desc, record, &body);
     assert(r == 0);
     put_frame((struct frame_header){.type = desc->type, .request_id = id, .body_len = (uint32_t)body.n}, body.p, NULL);

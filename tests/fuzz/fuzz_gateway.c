@@ -47,8 +47,8 @@ static long decode(uint8_t how, const uint8_t *p, size_t n, size_t step)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct arena arena cleanup(arena_release) = {0};
-    struct buf out cleanup(buf_fini) = {0};
+    struct arena arena cleanup(arena_release) = {};
+    struct buf out cleanup(buf_fini) = {};
     struct s3_fault fault;
     struct record record;
     const struct xml *root;
@@ -64,11 +64,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             xml_put(&out, "b", xml_text(root, "b"));
         break;
     default:
-        (void)auth_token_parse(text, &(struct auth_token){0});
-        (void)checksum_parse(CHECKSUM_SHA512, text, &(struct checksum_value){0});
-        (void)parse_date(text, &(int64_t){0});
+        (void)auth_token_parse(text, &(struct auth_token){});
+        (void)checksum_parse(CHECKSUM_SHA512, text, &(struct checksum_value){});
+        (void)parse_date(text, &(int64_t){});
         record_parse(text, &arena, &record);
-        (void)etag_matches(text, tag_of(&(struct curvine_attr){0}, record.tag).etag);
+        (void)etag_matches(text, tag_of(&(struct curvine_attr){}, record.tag).etag);
     }
     return 0;
 }

@@ -54,7 +54,7 @@ static void put_frame(struct buf *out, uint16_t type, const void *body, size_t n
 
 static void put_message(struct buf *out, uint16_t type, const void *message)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     (void)wire_encode(message_desc(type), message, &body);
     put_frame(out, type, body.p, body.n);
 }
@@ -64,7 +64,7 @@ static size_t step(struct buf *out, bool accepts, const uint8_t *p, size_t n)
 {
     static const uint16_t kinds[] = {MSG_hello,        MSG_hello_response, MSG_auth_challenge,     MSG_auth_proof,
                                      MSG_auth_verdict, MSG_peer_hello,     MSG_peer_hello_response};
-    struct buf offer cleanup(buf_fini) = {0};
+    struct buf offer cleanup(buf_fini) = {};
     if (n < 3 || out->n > INPUT_MAX)
         return 0;
     const struct text bytes = {(const char *)p + 3, (uint32_t)min((size_t)p[2], n - 3)};
@@ -111,7 +111,7 @@ static void feed(bool accepts, const struct buf *stream)
         rpc_conn_new(loop, accept4(listener, NULL, NULL, SOCK_NONBLOCK), &ops, &accepts, NULL, &c) == 0 &&
         (accepts ? rpc_handshake_accept(loop, c, &(struct rpc_accept){ring, greeting})
                  : rpc_handshake_connect(loop, c, ring, "127.0.0.1", true, &(struct frame_header){.type = MSG_hello},
-                                         &(struct msg_hello){0})) == 0 &&
+                                         &(struct msg_hello){})) == 0 &&
         loop_run(loop) == 0;
     assert(good);
     setsockopt(theirs, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, sizeof(struct linger));
@@ -121,7 +121,7 @@ static void feed(bool accepts, const struct buf *stream)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct buf stream cleanup(buf_fini) = {0}, clear cleanup(buf_fini) = {0};
+    struct buf stream cleanup(buf_fini) = {}, clear cleanup(buf_fini) = {};
     const struct text all = {(const char *)data, (uint32_t)size};
     struct auth_file file;
     if (!ring)

@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (manifest_decode(data, size, &m) == 0)
         manifest_fini(&m);
     struct manifest none = {.id = 0};
-    struct buf b cleanup(buf_fini) = {0}, again cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {}, again cleanup(buf_fini) = {};
     if (manifest_encode(&none, &b) < 0)
         return 0;
     b.n -= 4; /* its checksum */

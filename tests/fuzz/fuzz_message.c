@@ -29,7 +29,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     const struct wire_desc *desc = message_desc(types[get_le16(data) % array_size(types)]);
     _Alignas(8) static uint8_t record[RECORD_MAX], again[RECORD_MAX];
-    struct buf text cleanup(buf_fini) = {0}, one cleanup(buf_fini) = {0}, two cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {}, one cleanup(buf_fini) = {}, two cleanup(buf_fini) = {};
     assert(desc && desc->size <= RECORD_MAX);
     /* A copy of its own, so that a read past it is seen. */
     uint8_t *body cleanup(freep) = malloc(size - 2 ? size - 2 : 1);

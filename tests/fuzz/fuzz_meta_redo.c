@@ -28,7 +28,7 @@ static const struct meta_base base = {NULL, no_row, no_rows};
 static void read_all_the_way(struct meta *m, uint16_t type, const void *msg)
 {
     struct meta_request q;
-    struct buf body = {0};
+    struct buf body = {};
     meta_request_init(&q);
     int r = wire_encode(message_desc(type), msg, &body);
     assert(r == 0);
@@ -55,7 +55,7 @@ static void look_around(struct meta *m)
         read_all_the_way(m, MSG_origin, &(struct msg_origin){.inode = inode});
         read_all_the_way(m, MSG_readlink, &(struct msg_readlink){.inode = inode});
     }
-    read_all_the_way(m, MSG_attachment_list, &(struct msg_attachment_list){0});
+    read_all_the_way(m, MSG_attachment_list, &(struct msg_attachment_list){});
     read_all_the_way(m, MSG_walk, &(struct msg_walk){.start = 1, .path = TEXT("x/y")});
 }
 

@@ -43,7 +43,7 @@ static void check_round_trip(const struct raft_message *m)
 
 static struct raft *new_core(void)
 {
-    struct raft_conf conf = {0};
+    struct raft_conf conf = {};
     for (uint64_t id = 1; id <= 4; id++) {
         struct raft_member m = {.id = id, .role = RAFT_VOTER};
         raft_conf_put(&conf, &m);

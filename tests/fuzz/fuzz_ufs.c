@@ -26,7 +26,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void try_page(const struct bucket_dialect *dialect, struct text document)
 {
     static struct azure azure;
-    struct bucket_page page cleanup(bucket_page_fini) = {0};
+    struct bucket_page page cleanup(bucket_page_fini) = {};
     struct ufs_op op = {.ufs = &(struct ufs){.impl = &azure, .uri = (char[]){"az://fuzz"}}};
     struct bucket_job job = {.op = &op, .kind = BUCKET_LIST, .recursive = document.n % 2};
     azure.bucket.has_folders = false;
@@ -41,14 +41,14 @@ static void try_page(const struct bucket_dialect *dialect, struct text document)
 /* No line of a description may smuggle a second header into a request. */
 static void try_description(struct text document, const json_t *object)
 {
-    struct bucket_headers lines = {0};
-    struct ufs_change change = {0};
+    struct bucket_headers lines = {};
+    struct ufs_change change = {};
     google_describe(object, &lines);
     (void)bucket_meta_parse(document, &lines);
     (void)bucket_protection_note_canned_acl(&lines, document);
     for (const char *line = NULL; (line = bucket_headers_next(&lines, line));)
         assert(!strpbrk(line, "\r\n") && strstr(line, ": "));
-    bucket_meta_read(&lines, &(struct ufs_entry){0});
+    bucket_meta_read(&lines, &(struct ufs_entry){});
     json_decref(google_resource(&lines, &change));
     buf_fini(&lines.lines);
 }
@@ -90,7 +90,7 @@ static struct text text_of_buf(const struct buf *b)
 static void try_key(struct text key)
 {
     for (int beside = 0; beside < 2; beside++) {
-        struct buf path cleanup(buf_fini) = {0}, back cleanup(buf_fini) = {0};
+        struct buf path cleanup(buf_fini) = {}, back cleanup(buf_fini) = {};
         if (ufs_key_to_path(key, beside, &path) < 0)
             return;
         check_names(text_of_buf(&path));
@@ -102,7 +102,7 @@ static void try_key(struct text key)
 
 static void try_path(struct text path)
 {
-    struct buf key cleanup(buf_fini) = {0};
+    struct buf key cleanup(buf_fini) = {};
     if (ufs_path_to_key(path, &key) == 0)
         try_key(text_of_buf(&key));
 }

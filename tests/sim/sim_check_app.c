@@ -105,7 +105,7 @@ uint64_t check_version_new(struct world *w, bool gone)
             abort();
     }
     uint64_t number = c->version_count++;
-    c->versions[number] = (struct version){0};
+    c->versions[number] = (struct version){};
     return number << 1 | (gone ? VERSION_GONE : 0);
 }
 

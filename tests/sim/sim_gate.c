@@ -134,7 +134,7 @@ int gate_run(const char *file, bool measure_anew, bool cases_only, const char *o
         if (only && strcmp(only, name) != 0)
             continue;
         count++;
-        struct gate_line l = {0};
+        struct gate_line l = {};
         bool known = find_line(f, name, &l);
         mutant_set(i);
         if (measure_anew) {

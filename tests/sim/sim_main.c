@@ -119,7 +119,7 @@ static int cmd_file(const struct arguments *a)
     char line[1024];
     uint32_t count = 0, failed = 0;
     while (fgets(line, sizeof(line), f)) {
-        const char *settings[64] = {0};
+        const char *settings[64] = {};
         uint32_t n = 0;
         line[strcspn(line, "#\n")] = 0;
         char *save = NULL, *word = strtok_r(line, " ", &save);

@@ -89,7 +89,7 @@ void params_draw(uint64_t seed, struct params *ret)
 {
     struct prng random = {seed * 16 + 15}, *r = &random;
     r->state = prng_next(r);
-    struct params p = {0};
+    struct params p = {};
     p.voters = PICK(r, 1, 2, 3, 3, 3, 3, 4, 4, 5, 5, 5);
     p.journal_only = p.voters >= 3 && chance(r, 300) ? 1 : 0;
     p.learners = chance(r, 150) ? 1 : 0;
@@ -211,7 +211,7 @@ static int find_fault(const char *name, size_t n)
 /* A list of faults, comma-separated; keep: these stay, else these go. */
 static int set_faults(struct params *p, const char *list, bool keep)
 {
-    bool named[FAULT_COUNT] = {0};
+    bool named[FAULT_COUNT] = {};
     while (*list) {
         size_t n = strcspn(list, ",");
         int i = find_fault(list, n);

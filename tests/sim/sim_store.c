@@ -56,7 +56,7 @@ static void format(struct node *n, const struct sim_entry *founding)
         f.conf = founding->data;
         f.conf_size = founding->size;
     }
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     int r = journal_store_format(s->dir, &f, &why);
     if (r < 0)
         broken(n, "cannot be made", r, &why);
@@ -181,7 +181,7 @@ static void check_entries(struct node *n, const struct disk_image *d)
         }
     }
     journal_read_fini(&read);
-    struct buf conf cleanup(buf_fini) = {0};
+    struct buf conf cleanup(buf_fini) = {};
     const struct sim_entry *newest = d->conf_count ? d->confs[d->conf_count - 1] : NULL;
     int r = newest ? journal_store_conf(s, newest->index, &conf) : 0;
     if (r < 0 || (newest && (conf.n != newest->size || memcmp(conf.p, newest->data, conf.n) != 0)))
@@ -196,7 +196,7 @@ void store_start(struct node *n)
         format(n, NULL); /* it waits to be added */
     struct store *s = n->store;
     fake_db_opening = s->db;
-    struct buf why cleanup(buf_fini) = {0};
+    struct buf why cleanup(buf_fini) = {};
     int r = journal_store_open(s->dir, NULL, &why, &s->open);
     if (r < 0)
         broken(n, "does not open", r, &why);

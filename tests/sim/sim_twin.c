@@ -275,7 +275,7 @@ static void leave(struct twin *t);
 static void deliver_on(struct rpc_conn *c, uint16_t type, const void *record, const void *data, uint32_t data_n)
 {
     struct twin *t = c->t;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     if (wire_encode(message_desc(type), record, &body) < 0)
         abort();
     /* Of their exact sizes, so that reading past them is seen. */

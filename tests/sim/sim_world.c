@@ -408,7 +408,7 @@ struct world *world_free(struct world *w)
 static void found_cluster(struct world *w)
 {
     const struct params *p = &w->params;
-    struct raft_conf conf = {0};
+    struct raft_conf conf = {};
     uint32_t count = p->voters + p->learners;
     for (uint32_t i = 0; i < count; i++) {
         bool journal_only = i < p->voters && i >= p->voters - p->journal_only;

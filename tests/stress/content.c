@@ -33,7 +33,7 @@ static uint64_t word_of(uint32_t file, uint32_t version, uint64_t at)
 void content_fini(struct content *c)
 {
     free(c->stretches);
-    *c = (struct content){0};
+    *c = (struct content){};
 }
 
 uint64_t content_size(const struct content *c)

@@ -261,7 +261,7 @@ static inline int link_client_lead(struct link_client *c, int timeout_ms,
                                    void *arg)
 {
     uint64_t until = clock_ms() + (uint64_t)timeout_ms;
-    struct msg_link_role answered = {0};
+    struct msg_link_role answered = {};
     while (c->role.role != LINK_LEADER || c->credit_bytes == 0 || answered.term != c->role.term ||
            answered.role != c->role.role || c->committed < c->role.start_index) {
         struct link_frame f;

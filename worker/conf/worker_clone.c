@@ -29,7 +29,7 @@ static const char *path_in(const char *dir, const char *name, char out[PATH_MAX]
 void worker_host_describe(const struct worker_options *o, const char *home, char out[WORKER_HOST_SIZE])
 {
     char name[HOST_NAME_MAX + 1] = LOOPBACK, boot[UUID_STRING];
-    struct stat st = {0};
+    struct stat st = {};
     if (strcmp(o->listen, "127.0.0.1") != 0)
         gethostname(name, sizeof(name) - 1);
     boot_id_text(boot);
@@ -42,7 +42,7 @@ void worker_host_describe(const struct worker_options *o, const char *home, char
  * the same directory. Without worker.host, "localhost" matches any name. */
 enum worker_host worker_host_compare(const struct worker_options *o, const char *home)
 {
-    struct buf file cleanup(buf_fini) = {0};
+    struct buf file cleanup(buf_fini) = {};
     char now[WORKER_HOST_SIZE], path[PATH_MAX];
     if (file_read_whole(path_in(home, WORKER_HOST_FILE, path), WORKER_HOST_SIZE, &file) < 0 || !file.n)
         return WORKER_HOST_UNKNOWN;
@@ -118,7 +118,7 @@ static int forget_host(const char *dir)
 
 int worker_clone_adopt(const struct worker_options *o, uint64_t *ret_worker)
 {
-    struct block_identity_options id = {0}, other;
+    struct block_identity_options id = {}, other;
     struct worker_dir first;
     int r = worker_dir_choose(o, NULL, &first) ?: block_store_identity(first.path, &id);
     for (uint32_t i = 0; r == 0 && i < o->dirs.n; i++)

@@ -56,7 +56,7 @@ static void stopped_when_quiet(struct worker_attachments *m)
     }
 }
 
-/* ---- one attachment ---------------------------------------------------------------------------------------------- */
+/* ---- one attachment --------------------------------------------------------------------------------------------- */
 
 static void count(struct worker_attachments *m, struct worker_attachment *x)
 {
@@ -150,7 +150,7 @@ static int open_attachment(struct worker_attachments *m, struct worker_attachmen
 {
     char why[400];
     int r = ufs_open(m->loop, x->uri, x->params, x->param_count, &x->ufs, why, sizeof(why));
-    x->counted = (struct ufs_counters){0};
+    x->counted = (struct ufs_counters){};
     if (r < 0)
         log_warn(r, "attachment %u: %s", x->id, why);
     else
@@ -258,7 +258,7 @@ void worker_attachments_refresh(struct worker_attachments *m)
     m->requesting = true;
     m->request_again = false;
     m->call.done = on_response;
-    struct msg_worker_attachments q = {0};
+    struct msg_worker_attachments q = {};
     worker_master_call(m->master, &m->call, MSG_worker_attachments, msg_worker_attachments_desc(), &q,
                        clock_ns() + REQUEST_MS * NS_PER_MS);
 }

@@ -230,7 +230,7 @@ static int take_back_others(struct worker_exports *x, uint64_t session, uint64_t
                             size_t n, struct batch *b)
 {
     int r = 0;
-    for (struct held from = {0}; r == 0;) {
+    for (struct held from = {}; r == 0;) {
         uint32_t i = exports_place(x, from);
         while (i < x->count && (x->held[i].session != session || x->held[i].order > order ||
                                 (n && bsearch(&x->held[i].file, still_held, n, sizeof(*still_held), compare_ids))))

@@ -95,7 +95,7 @@ int exports_save(struct worker_exports *x)
     char *dir cleanup(freep) = anew ? strdup(x->dir) : NULL;
     struct buf changes cleanup(buf_fini) = x->changes;
     int fd = take_fd(x->fd);
-    x->changes = (struct buf){0};
+    x->changes = (struct buf){};
     x->writing = x->whole = true;
 
     pthread_mutex_unlock(&x->lock);
@@ -182,7 +182,7 @@ static int read_records(int fd, struct worker_exports *table)
 static void read_old(struct worker_exports *x, struct heritage *h, const char *dir)
 {
     char path[WORKER_PATH_MAX + 16];
-    struct worker_exports one = {0};
+    struct worker_exports one = {};
     snprintf(path, sizeof(path), "%s/exports", dir);
     int fd cleanup(closep) = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)

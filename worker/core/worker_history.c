@@ -58,5 +58,5 @@ struct history_entry worker_history_find(struct worker_history *h, const struct 
     struct history_entry e = *place_of(h, key);
     pthread_mutex_unlock(&h->lock);
     bool same = e.key.inode == key->inode && e.key.index == key->index && e.key.version == key->version;
-    return same ? e : (struct history_entry){0};
+    return same ? e : (struct history_entry){};
 }

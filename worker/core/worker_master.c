@@ -302,7 +302,7 @@ static void seek(struct worker_master *m)
 {
     if (rpc_call_busy(&m->own) || !leader(m))
         return;
-    struct buf dirs = {0};
+    struct buf dirs = {};
     struct msg_worker_register r = {
         .worker = m->o.core->worker,
         .address = text_of(m->o.advertise),
@@ -333,7 +333,7 @@ static void seek(struct worker_master *m)
 static void drop_written_copies(struct worker_volumes *v, uint64_t inode)
 {
     struct block_cursor copies = {.inode = inode | WRITTEN_COPY_INODE, .one_file = true};
-    if (worker_volumes_list(v, &copies, &(struct block_info){0}, 1) == 1)
+    if (worker_volumes_list(v, &copies, &(struct block_info){}, 1) == 1)
         (void)worker_volumes_remove(v, inode | WRITTEN_COPY_INODE, BLOCK_REMOVE_CLEAN);
 }
 
@@ -448,7 +448,7 @@ static void beat(struct worker_master *m)
     struct worker_core *c = m->o.core;
     struct block_store_status s;
     worker_volumes_status(c->volumes, &s);
-    struct buf dirs = {0}, lost cleanup(buf_fini) = {0};
+    struct buf dirs = {}, lost cleanup(buf_fini) = {};
     struct msg_worker_heartbeat h = {
         .worker = c->worker,
         .dropped = m->dropped,
@@ -464,7 +464,7 @@ static void beat(struct worker_master *m)
         .misplaced_bytes = worker_volumes_misplaced_bytes(c->volumes),
         .fullest = worker_volumes_fullest(c->volumes),
         .report = worker_report_next(c, &s, &m->reporter),
-        .lost = s.failed ? (struct wire_list){0} : worker_lost_next(&c->lost, &lost), /* the disk may come back */
+        .lost = s.failed ? (struct wire_list){} : worker_lost_next(&c->lost, &lost), /* the disk may come back */
     };
     if (m->o.describe)
         m->o.describe(m->o.arg, &h);

@@ -187,7 +187,7 @@ static void give_up_owner(struct block_sources *s, uint64_t owner)
 static void on_owner_response(struct peer_call *call, int result, const struct rpc_frame *f)
 {
     struct block_sources *s = container_of(call, struct source_question, call)->all;
-    struct msg_block_feed_response a = {0};
+    struct msg_block_feed_response a = {};
     const struct block_source owner = {SOURCE_OWNER, s->list[0].worker, all_chunks(s)};
     s->open = s->count = 0;
     if (result == 0)

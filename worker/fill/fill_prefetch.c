@@ -610,7 +610,7 @@ void fill_prefetch_missed(struct fill_prefetch *p, const struct rec_block *b, co
     r->directory = origin->parent;
     snprintf(r->name, sizeof(r->name), "%s", name);
     r->pending = a->pending;
-    a->pending = (struct earnings){0};
+    a->pending = (struct earnings){};
     count_if_read(p, r, b);
 }
 

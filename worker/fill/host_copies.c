@@ -209,7 +209,7 @@ void host_copies_trim(struct host_copies *c)
         const uint64_t most = limits_of(c).most;
         pthread_mutex_lock(&c->lock);
         const struct copy *oldest = most && c->bytes > most ? recent_blocks_oldest(&c->copies) : NULL;
-        const struct block_key key = oldest ? oldest->block.key : (struct block_key){0};
+        const struct block_key key = oldest ? oldest->block.key : (struct block_key){};
         if (oldest)
             /* This lookup makes the entry the most recently used, so that other threads choose the next copy to
              * drop. */

@@ -69,7 +69,7 @@ static struct saved look_up(struct saved_blocks *s, const struct block_key *key)
 {
     pthread_mutex_lock(&s->lock);
     const struct saved *found = recent_blocks_find(&s->blocks, key);
-    const struct saved saved = found ? *found : (struct saved){0};
+    const struct saved saved = found ? *found : (struct saved){};
     pthread_mutex_unlock(&s->lock);
     return saved;
 }

@@ -493,7 +493,7 @@ static void on_fill_begun(struct disk_task *task, int result)
     case 0:
     case -EALREADY:
         r->got = r->checksummed = run_chunks(r) & ~r->mine; /* another fill has already cached these chunks */
-        flight_settle(r->flight, r->checksummed, (struct fill_cost){0});
+        flight_settle(r->flight, r->checksummed, (struct fill_cost){});
         break;
     case -CV_NO_SPACE:
     case -CV_BUSY:

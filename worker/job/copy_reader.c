@@ -11,7 +11,7 @@
 
 #define ALLOWED_MS 20 /* the interval between two checks of the bandwidth limit */
 
-/* ---- on the loop: wait for the limit, then read ----------------------------------------------------------------------------------- */
+/* ---- on the loop: wait for the limit, then read ----------------------------------------------------------------- */
 
 struct reading {
     struct copy_reader *reader;
@@ -112,7 +112,7 @@ static void source_read(struct ufs_source *source, struct ufs_read *read)
     reading_start(&g->timer);
 }
 
-/* ---- on the task's thread ----------------------------------------------------------------------------------------------------------- */
+/* ---- on the task's thread --------------------------------------------------------------------------------------- */
 
 static void piece_done(struct ufs_read *read, int result)
 {

@@ -33,7 +33,7 @@ uint64_t copy_task_memory(const struct copy_task *t)
     return 2 * min(t->from.identity.size, (uint64_t)COPY_PIECES * COPY_PIECE_BYTES);
 }
 
-/* ---- checksums ---------------------------------------------------------------------------------------------------------------------- */
+/* ---- checksums -------------------------------------------------------------------------------------------------- */
 
 /* Start an MD5 of the source. Returns NULL where the source's etag cannot be its MD5. The other md5_*() then do
  * nothing. */
@@ -69,7 +69,7 @@ static void md5_end(EVP_MD_CTX *md5, char hex[MD5_HEX + 1])
  * after a mismatch a second read decides. */
 static int md5_check(struct copy_task *t, EVP_MD_CTX *md5)
 {
-    struct copy_reader again cleanup(copy_reader_close) = {0};
+    struct copy_reader again cleanup(copy_reader_close) = {};
     char first[MD5_HEX + 1], second[MD5_HEX + 1];
     if (!md5)
         return 0;
@@ -89,7 +89,7 @@ static int md5_check(struct copy_task *t, EVP_MD_CTX *md5)
 /* Read source and destination, and compare their bytes. Errors: -CV_COPY_DIFFERS. */
 static int compare(struct copy_task *t)
 {
-    struct copy_reader from cleanup(copy_reader_close) = {0}, to cleanup(copy_reader_close) = {0};
+    struct copy_reader from cleanup(copy_reader_close) = {}, to cleanup(copy_reader_close) = {};
     struct job_entry copy;
     int r = job_end_stat(&t->ends->to, t->name, &copy, t->why);
     if (r == -ENOENT || (r == 0 && (copy.type != UFS_FILE || copy.identity.size != t->from.identity.size)))
@@ -106,7 +106,7 @@ static int compare(struct copy_task *t)
     return r;
 }
 
-/* ---- into a store --------------------------------------------------------------------------------------------------------------------- */
+/* ---- into a store ----------------------------------------------------------------------------------------------- */
 
 struct sending {
     struct ufs_upload upload;
@@ -189,7 +189,7 @@ static int upload(struct copy_task *t, struct ufs_source *source)
     assert(t->ends->to.ufs && !(t->flags & JOB_DRY_RUN) && (source || t->ends->server_side));
     const struct job_entry *e = &t->from;
     const bool owners = t->flags & JOB_PRESERVE;
-    struct extras extras cleanup(extras_fini) = {0};
+    struct extras extras cleanup(extras_fini) = {};
     int r = t->ends->from.ufs && (source || !is_between_buckets(t)) ? extras_fetch(t, &extras) : 0;
     if (r < 0)
         return r;
@@ -227,7 +227,7 @@ static int upload(struct copy_task *t, struct ufs_source *source)
 
 static int to_store(struct copy_task *t)
 {
-    struct copy_reader reader cleanup(copy_reader_close) = {0};
+    struct copy_reader reader cleanup(copy_reader_close) = {};
     struct ufs_memory_source memory;
     const void *p = "";
     if (t->ends->server_side)
@@ -242,7 +242,7 @@ static int to_store(struct copy_task *t)
     return r < 0 ? r : upload(t, ufs_memory_source_init(&memory, p));
 }
 
-/* ---- into the namespace ----------------------------------------------------------------------------------------------------------------- */
+/* ---- into the namespace ----------------------------------------------------------------------------------------- */
 
 static uint32_t mode_for(const struct copy_task *t, const char *target)
 {
@@ -273,7 +273,7 @@ static int create(struct copy_task *t, char *path, uint32_t mode, struct curvine
 
 static int write_content(struct copy_task *t, struct curvine_file *file)
 {
-    struct copy_reader reader cleanup(copy_reader_close) = {0};
+    struct copy_reader reader cleanup(copy_reader_close) = {};
     EVP_MD_CTX *md5 cleanup(md5_free_p) = md5_new(t);
     int r = copy_reader_open(&reader, t, &t->ends->from, &t->from);
     for (const void *p; r >= 0 && (r = copy_reader_next(&reader, &p)) > 0;) {
@@ -336,7 +336,7 @@ static int to_namespace(struct copy_task *t)
     return r;
 }
 
-/* ---- the task ----------------------------------------------------------------------------------------------------------------------------- */
+/* ---- the task --------------------------------------------------------------------------------------------------- */
 
 static int remove_copy(struct copy_task *t)
 {

@@ -182,7 +182,7 @@ int victims_delete(struct victims *v, struct curvine *cv, uint64_t bytes, bool o
 {
     struct curvine_request *all cleanup(freep) = calloc(BATCH, sizeof(*all));
     const int64_t young_ns = (int64_t)(clock_wall_ns() - VICTIMS_YOUNG_NS);
-    struct evicted done = {0};
+    struct evicted done = {};
     uint64_t sizes[BATCH];
     unsigned count = 0, doomed = 0;
     if (!all)

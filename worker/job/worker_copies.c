@@ -63,13 +63,13 @@ struct slot {
     struct copy_task task;
 };
 
-/* ---- tasks ---------------------------------------------------------------------------------------------------------------------------- */
+/* ---- tasks ------------------------------------------------------------------------------------------------------ */
 
 /* Returns the slots and memory that all jobs of j's client key use. The callers count that twice against a limit, so a
  * key takes at most half of what the others have left. Jobs whose key is not known yet count as one key. */
 static struct copy_use use_of_key(const struct copy_job *j)
 {
-    struct copy_use sum = {0};
+    struct copy_use sum = {};
     list_for_each (e, &j->all->jobs) {
         const struct copy_job *other = list_entry(e, struct copy_job, link);
         if (other->opened == j->opened && (!j->opened || (j->holder && other->holder == j->holder))) {
@@ -238,13 +238,13 @@ static int slot_get(struct copy_job *j, const struct msg_copy_task *m, struct sl
     return slot_new(j, m, ret);
 }
 
-/* ---- jobs ------------------------------------------------------------------------------------------------------------------------------- */
+/* ---- jobs ------------------------------------------------------------------------------------------------------- */
 
 /* Open the job. Its source, its destination and the user come from the master's record, never from the message. */
 static int job_open(struct copy_job *j)
 {
-    struct job_record record cleanup(job_record_fini) = {0};
-    struct buf body cleanup(buf_fini) = {0};
+    struct job_record record cleanup(job_record_fini) = {};
+    struct buf body cleanup(buf_fini) = {};
     struct rec_job_spec spec;
     int r = job_session_open(j->all->masters, &j->cv);
     r = r ? r : job_record_get(j->cv, j->id, &record);

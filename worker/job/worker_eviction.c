@@ -118,7 +118,7 @@ static int delete_oversized(struct worker_eviction *e, struct space *s, uint64_t
 /* Run one round of eviction in an attachment. Returns whether files are being added or deleted. */
 static int make_space(struct worker_eviction *e, struct space *s)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_quota_get_response a;
     const struct msg_quota_get q = {.head.flags = OP_IF_UNUSED, .inode = s->inode};
     int r = client_query(e->cv, MSG_quota_get, msg_quota_get_desc(), &q, CALL_MS, &body);
@@ -136,7 +136,7 @@ static int make_space(struct worker_eviction *e, struct space *s)
         r = find_victims(e, s);
     if (!victims_are_left(&s->victims))
         s->owed = 0;
-    for (struct evicted done = {0}; r == 0 && excess && !done.too_young && victims_are_left(&s->victims);) {
+    for (struct evicted done = {}; r == 0 && excess && !done.too_young && victims_are_left(&s->victims);) {
         if ((r = delete_some(e, s, &s->victims, excess, &done)) < 0)
             break;
         excess -= min(excess, done.bytes);
@@ -161,7 +161,7 @@ static uint64_t signature_of(const struct cluster_map *map)
  * workers has changed. */
 static int sweep(struct worker_eviction *e, struct space *s, const struct cluster_map *map)
 {
-    struct victims lost cleanup(victims_fini) = {0};
+    struct victims lost cleanup(victims_fini) = {};
     const uint64_t signature = signature_of(map), began_ns = clock_ns();
     s->swept = signature ? s->swept : 0;
     if (signature == s->swept || began_ns < s->sweep_ns)
@@ -179,11 +179,11 @@ static int sweep(struct worker_eviction *e, struct space *s, const struct cluste
  * after a reboot that emptied its memory. */
 static int delete_damaged(struct worker_eviction *e, struct space *s)
 {
-    struct victims lost cleanup(victims_fini) = {0};
-    struct buf body cleanup(buf_fini) = {0};
+    struct victims lost cleanup(victims_fini) = {};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_record_list_response page = {.more = 1};
     struct rec_lost_file file;
-    char after[sizeof(uint64_t)] = {0};
+    char after[sizeof(uint64_t)] = {};
     const size_t n = strlen(s->path);
     int r = 0;
     while (r == 0 && page.more) {
@@ -224,7 +224,7 @@ static struct space *next_space(struct worker_eviction *e, struct space *s)
 
 static int evict_in_space(struct worker_eviction *e, struct space *s, bool searches_for_losses)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     int r = e->cv ? 0 : job_session_open(e->masters, &e->cv);
     if (r < 0)
         return r;

@@ -154,7 +154,7 @@ static int visit(const struct curvine_dirent *entry, void *arg)
 static int walk(struct worker_expiry *e, struct target *t, uint32_t changes)
 {
     struct misdated *m = &t->misdated;
-    struct dates future = {0};
+    struct dates future = {};
     struct curvine *cv = NULL;
     int r = job_session_open((const char *)e->masters.p, &cv);
     struct walk w = {e, cv, t, &future, changes, t->inode};
@@ -223,7 +223,7 @@ static void start(struct worker_expiry *e)
 
 void worker_expiry_set(struct worker_expiry *e, const struct wire_list *attachments)
 {
-    struct buf targets = {0}, roots = {0};
+    struct buf targets = {}, roots = {};
     bool changed = false;
     int r = 0;
     pthread_mutex_lock(&e->lock);

@@ -112,7 +112,7 @@ static int take_page(struct round *n, const struct msg_forget_scan_response *a)
 /* Request the next page of files that the leader could forget. Errors: -EALREADY the leader has few enough names. */
 static int scan(struct round *n)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_forget_scan_response a;
     for (n->pages = 1;; n->pages++) {
         const struct msg_forget_scan m = {.directory = n->at.directory, .after = {n->at.after, n->at.after_n}};
@@ -144,7 +144,7 @@ static uint32_t place_of(const struct round *n, uint64_t inode)
 static int mark_cached_at(struct round *n, uint64_t worker)
 {
     struct file *files = (void *)n->files.p;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     for (uint32_t at = 0; at < n->count;) {
         const struct msg_held_inodes m = {.first = files[at].inode};
         struct msg_held_inodes_response a;
@@ -169,7 +169,7 @@ static int mark_cached_at(struct round *n, uint64_t worker)
  * is down but still in the placement, so it may come back with its blocks. */
 static int mark_cached(struct round *n)
 {
-    struct cluster_map map cleanup(cluster_map_fini) = {0};
+    struct cluster_map map cleanup(cluster_map_fini) = {};
     int r = cluster_map_get(n->f->cv, &map);
     for (unsigned i = 0; r == 0 && i < map.count; i++)
         r = map.workers[i].in && !map.workers[i].up ? -CV_NO_WORKER : 0;
@@ -196,7 +196,7 @@ static void list_of_files_fini(struct list_of_files *l)
 static int forget_page(struct round *n, struct list_of_files *page, struct list_of_files *again)
 {
     const struct msg_forget m = {.period = n->period, .files = wire_list_of(&page->files, page->count)};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_forget_response a;
     int r = query_leader(n->f, MSG_forget, &m, &body);
     if (r < 0 || (r = msg_forget_response_decode(body.p, body.n, &a)) < 0)
@@ -216,7 +216,7 @@ static int forget_uncached(struct round *n, uint32_t *offered_count)
 {
     const struct file *files = (const void *)n->files.p;
     const struct wire_list offered = wire_list_of(&n->offered, *offered_count);
-    struct list_of_files page cleanup(list_of_files_fini) = {0}, again cleanup(list_of_files_fini) = {0};
+    struct list_of_files page cleanup(list_of_files_fini) = {}, again cleanup(list_of_files_fini) = {};
     int r = 0;
     rec_for_each (file_name, one, &offered) {
         if (r < 0 || files[place_of(n, one.inode)].is_cached)
@@ -229,7 +229,7 @@ static int forget_uncached(struct round *n, uint32_t *offered_count)
         return r;
     buf_fini(&n->offered);
     n->offered = again.files;
-    again.files = (struct buf){0};
+    again.files = (struct buf){};
     *offered_count = again.count;
     return 0;
 }

@@ -51,7 +51,7 @@ struct worker_jobs {
     _Atomic bool woken, stopping, give_up;
 };
 
-/* ---- a driver's thread -------------------------------------------------------------------------------------------------------------- */
+/* ---- a driver's thread ------------------------------------------------------------------------------------------ */
 
 static enum job_wish on_tick(void *arg, const struct rec_job *now)
 {
@@ -67,19 +67,19 @@ static int end_without_key(struct curvine *cv, struct rec_job *job, int error)
     job->error = (uint32_t)-error;
     job->reason = text_of(cv_error_text(error));
     job->ended_ns = clock_wall_ns();
-    return job_record_put(cv, job, 0, (struct text){0});
+    return job_record_put(cv, job, 0, (struct text){});
 }
 
 static int claim_and_drive(struct driven *d, struct curvine **cv)
 {
-    struct job_record record cleanup(job_record_fini) = {0};
+    struct job_record record cleanup(job_record_fini) = {};
     struct rec_job *job = &record.job;
     int r = job_record_get(*cv, d->id, &record);
     if (r < 0 || job->version != d->version)
         return r;
     const bool orphan = job->driver;
     job_claim(job, d->all->name);
-    r = job_record_put(*cv, job, 0, (struct text){0});
+    r = job_record_put(*cv, job, 0, (struct text){});
     if (r < 0)
         return r == -CV_CONFLICT ? 0 : r; /* a conflict means that another worker has claimed the job first */
     r = job_session_take_job((char *)d->all->masters.p, d->all->options, job, cv);
@@ -110,7 +110,7 @@ static void *drive(void *arg)
     return NULL;
 }
 
-/* ---- on the loop ---------------------------------------------------------------------------------------------------------------------- */
+/* ---- on the loop ------------------------------------------------------------------------------------------------ */
 
 /* A job's owner is its key, or else its user. */
 static uint64_t owner_of(const struct rec_job *job)
@@ -199,7 +199,7 @@ static uint64_t waited_ms(const struct worker_jobs *j, const struct rec_job *job
 /* Returns the oldest waiting job of the owner with the fewest jobs driven here. Its id is 0 if none waits. */
 static struct rec_job next_to_drive(struct worker_jobs *j, const struct wire_list *jobs)
 {
-    struct rec_job next = {0};
+    struct rec_job next = {};
     rec_for_each (job, job, jobs)
         if (job.kind < JOB_KINDS && (!job.driver || waited_ms(j, &job) >= JOB_LEASE_MS) && !is_driven(j, job.id) &&
             (!next.id || places_of(j, owner_of(&job)) < places_of(j, owner_of(&next))))
@@ -222,8 +222,8 @@ static void fill_places(struct worker_jobs *j, const struct wire_list *jobs)
 static void on_listed(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct worker_jobs *j = container_of(call, struct worker_jobs, call);
-    struct msg_job_list_response a = {0};
-    struct buf sightings = {0};
+    struct msg_job_list_response a = {};
+    struct buf sightings = {};
     assert(j->listing);
     j->listing = false;
     if (j->stopping)
@@ -260,7 +260,7 @@ void worker_jobs_wake(struct worker_jobs *j)
         loop_post(j->loop, &j->wake);
 }
 
-/* ---- beginning and end ------------------------------------------------------------------------------------------------------------------ */
+/* ---- beginning and end ------------------------------------------------------------------------------------------ */
 
 int worker_jobs_new(struct loop *loop, struct worker_master *master, const struct cluster_options *cluster,
                     const struct worker_options *options, const char *name, struct worker_jobs **ret)

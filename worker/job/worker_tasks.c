@@ -14,13 +14,13 @@ void worker_job_wake_begin(struct worker_request *q)
     worker_request_end(q, 0, NULL, NULL);
 }
 
-/* ---- the cache: on file threads ------------------------------------------------------------------------------------------------------- */
+/* ---- the cache: on file threads --------------------------------------------------------------------------------- */
 
 static int check_work(struct worker_request *q)
 {
     struct worker_volumes *volumes = q->net->core->volumes;
     struct block_store_status status;
-    struct block_cursor cursor = {0};
+    struct block_cursor cursor = {};
     struct block_info blocks[LIST_BLOCKS];
     struct msg_cache_look m;
     worker_volumes_status(volumes, &status);
@@ -68,7 +68,7 @@ static int verify_work(struct worker_request *q)
 {
     const uint32_t most = BLOCK_BYTES_MAX / BLOCK_CHUNK_BYTES;
     struct msg_block_verify m;
-    struct msg_block_verify_response a = {0};
+    struct msg_block_verify_response a = {};
     int r = msg_block_verify_decode(q->rpc->body, q->rpc->header.body_len, &m);
     q->block = m.block;
     r = r ? r : worker_block_check(q);
@@ -90,7 +90,7 @@ void worker_verify_begin(struct worker_request *q)
     worker_request_work(q, verify_work, worker_request_respond_out);
 }
 
-/* ---- copies ------------------------------------------------------------------------------------------------------------------------------ */
+/* ---- copies ----------------------------------------------------------------------------------------------------- */
 
 static void task_respond_here(struct loop_job *job)
 {
@@ -119,7 +119,7 @@ void worker_copy_task_begin(struct worker_request *q)
 void worker_copy_stop_begin(struct worker_request *q)
 {
     struct msg_copy_stop m;
-    struct msg_copy_stop_response a = {0};
+    struct msg_copy_stop_response a = {};
     int r = msg_copy_stop_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0)
         a.running = worker_copies_cancel(worker_jobs_copies(q->net->core->jobs), &m);

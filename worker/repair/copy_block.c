@@ -61,7 +61,7 @@ static int call_peer(struct copy *c, struct part *p, uint16_t type, const void *
 
 static void request_sums(struct copy *c, struct part *p)
 {
-    struct msg_block_sums_response a = {0};
+    struct msg_block_sums_response a = {};
     int r = call_peer(c, p, MSG_block_sums, &(struct msg_block_sums){p->block, p == c->target}, NULL, 0);
     if (r == 0)
         r = msg_block_sums_response_decode(c->response.p, c->response.n, &a);
@@ -114,7 +114,7 @@ static bool differs(const struct copy *c, const struct part *p, const struct par
     return p != source && (p->sums[chunk] != source->sums[chunk] || (p == c->target && p->sums[chunk] == SUM_BASE));
 }
 
-/* ---- moving bytes ------------------------------------------------------------------------------------------------------- */
+/* ---- moving bytes ----------------------------------------------------------------------------------------------- */
 
 /* Read a piece that lies within one chunk into c->data. */
 static int read_piece(struct copy *c, uint32_t at, uint32_t n)
@@ -187,7 +187,7 @@ static int mend_chunk(struct copy *c, uint32_t chunk)
     return 0;
 }
 
-/* ---- a new replica ------------------------------------------------------------------------------------------------------- */
+/* ---- a new replica ---------------------------------------------------------------------------------------------- */
 
 static int copy_data(struct copy *c, uint32_t at, uint32_t end)
 {
@@ -234,7 +234,7 @@ static int find_data(struct copy *c, struct part *source, uint32_t at, struct ms
 static void copy_whole(struct copy *c)
 {
     assert(c->whole && !c->broken && c->target->missing && !c->target->written);
-    struct msg_block_holes_response next = {0};
+    struct msg_block_holes_response next = {};
     struct part *source = source_of(c, 0);
     int r = source ? 0 : -CV_DATA_DAMAGED;
     c->target->block.valid_length = 0;

@@ -18,7 +18,7 @@ void copy_thread_pace(struct copy_thread *t, uint64_t began_ns, uint64_t bytes, 
             return;
 }
 
-/* ---- the leader --------------------------------------------------------------------------------------------------------- */
+/* ---- the leader ------------------------------------------------------------------------------------------------- */
 
 struct question {
     struct copy_thread *thread;

@@ -21,7 +21,7 @@ struct worker_audit {
 
 static int report(struct worker_audit *a, enum replica_cause cause, const struct rec_lost_block *blocks, uint32_t count)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     int r = 0;
     for (uint32_t i = 0; r == 0 && i < count; i++)
         r = rec_lost_block_append(&list, &blocks[i]);
@@ -31,7 +31,7 @@ static int report(struct worker_audit *a, enum replica_cause cause, const struct
     return r;
 }
 
-/* ---- power cuts and damage ------------------------------------------------------------------------------------------------ */
+/* ---- power cuts and damage -------------------------------------------------------------------------------------- */
 
 struct interrupted {
     struct block_key keys[REPLICA_BATCH_MAX];
@@ -78,7 +78,7 @@ static int report_damaged(struct worker_audit *a)
     return r;
 }
 
-/* ---- the audit -------------------------------------------------------------------------------------------------------------- */
+/* ---- the audit -------------------------------------------------------------------------------------------------- */
 
 /* Returns 1 if this worker lacks a replica that the leader lists for it, else 0. A block that was granted but never
  * written need not be here. */
@@ -96,7 +96,7 @@ static int is_missing(struct worker_audit *a, const struct rec_block *b)
 
 static int audit_page(struct worker_audit *a)
 {
-    struct buf response cleanup(buf_fini) = {0};
+    struct buf response cleanup(buf_fini) = {};
     struct rec_lost_block missing[REPLICA_BATCH_MAX];
     struct msg_replica_list_response page;
     uint32_t n = 0;
@@ -141,7 +141,7 @@ static void *run(void *arg)
         uint64_t began_ns = clock_ns(), losses = losses_of(a);
         if (atomic_exchange(&a->requested, false) || losses != a->losses) {
             a->running = true;
-            a->at = (struct rec_block_id){0};
+            a->at = (struct rec_block_id){};
             a->losses = losses;
             a->missing = 0;
         }

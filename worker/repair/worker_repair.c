@@ -48,7 +48,7 @@ struct batch {
     _Atomic uint64_t gone; /* a worker that could not be reached: the other blocks do not wait for it again */
 };
 
-/* ---- copying ------------------------------------------------------------------------------------------------------------ */
+/* ---- copying ---------------------------------------------------------------------------------------------------- */
 
 static int call_worker(void *arg, uint64_t worker, uint16_t type, const void *message, const void *data, uint32_t n,
                        struct buf *response)
@@ -97,7 +97,7 @@ static void copy_all(struct batch *b)
     run_threads(b, sync_some, SYNC_THREADS);
 }
 
-/* ---- one batch ------------------------------------------------------------------------------------------------------------ */
+/* ---- one batch -------------------------------------------------------------------------------------------------- */
 
 static void note_failure(struct worker_repair *r, const struct rec_block *block, const struct copy_outcome *o)
 {
@@ -131,7 +131,7 @@ static int begin(struct batch *b, const struct wire_list *blocks, struct buf *re
 /* Returns 1 if the leader still has the block under the epoch of the repair's plan, else 0. */
 static int is_current(struct worker_repair *r, const struct rec_block *block)
 {
-    struct buf response cleanup(buf_fini) = {0};
+    struct buf response cleanup(buf_fini) = {};
     struct msg_layout_response a;
     const struct msg_layout m = {.inode = block->inode, .first_block = block->index, .count = 1};
     int e = copy_thread_call(&r->thread, MSG_layout, &m, &response);
@@ -166,7 +166,7 @@ static void confirm_damage(struct batch *b)
 static int end(struct batch *b)
 {
     struct worker_repair *r = b->repair;
-    struct buf results cleanup(buf_fini) = {0}, response cleanup(buf_fini) = {0};
+    struct buf results cleanup(buf_fini) = {}, response cleanup(buf_fini) = {};
     struct msg_copy_end_response a;
     uint32_t count = 0;
     for (uint32_t i = 0; i < b->count; i++) {
@@ -197,7 +197,7 @@ static uint64_t rate(void *arg)
 /* Run one batch of repairs. The thread rests for the rate limit only after the batch, since writers may be waiting. */
 static int run_batch(struct worker_repair *r, const struct wire_list *blocks)
 {
-    struct buf plans cleanup(buf_fini) = {0};
+    struct buf plans cleanup(buf_fini) = {};
     struct batch *b cleanup(freep) = calloc(1, sizeof(*b));
     uint64_t began_ns = clock_ns(), bytes = 0;
     int e = !b ? -ENOMEM : r->cv ? 0 : job_session_open((char *)r->masters.p, &r->cv);
@@ -216,12 +216,12 @@ static int run_batch(struct worker_repair *r, const struct wire_list *blocks)
     return e;
 }
 
-/* ---- the thread ----------------------------------------------------------------------------------------------------------- */
+/* ---- the thread ------------------------------------------------------------------------------------------------- */
 
 /* Get a batch of repairs from the leader, and run it. Returns its number of blocks. */
 static int take_and_run(struct worker_repair *r)
 {
-    struct buf response cleanup(buf_fini) = {0};
+    struct buf response cleanup(buf_fini) = {};
     struct msg_repair_take_response a;
     const struct msg_repair_take m = {r->core->worker, wire_list_of(&r->failures, r->failure_count)};
     int e = copy_thread_call(&r->thread, MSG_repair_take, &m, &response);

@@ -80,7 +80,7 @@ static void save(struct worker_scrub *s)
     (void)worker_volumes_write_home(s->core->volumes, "scrub", line, (size_t)n);
 }
 
-/* ---- one block -------------------------------------------------------------------------------------------------------------- */
+/* ---- one block -------------------------------------------------------------------------------------------------- */
 
 static uint64_t rate(void *arg)
 {
@@ -132,7 +132,7 @@ static void check_block(struct worker_scrub *s, const struct block_info *b)
         worker_lost_note(&s->core->lost, (struct rec_lost_block){b->inode, b->index, b->version});
 }
 
-/* ---- passes ----------------------------------------------------------------------------------------------------------------- */
+/* ---- passes ----------------------------------------------------------------------------------------------------- */
 
 /* Begin a pass if the leader has requested one, or the interval is over, unless the scrub is paused. Returns whether
  * there is a block to check now. */
@@ -147,7 +147,7 @@ static bool follow_order(struct worker_scrub *s)
         s->state = (struct rec_scrub_state){.running = true,
                                             .requested_ns = max(s->order.requested_ns, s->state.requested_ns),
                                             .finished_ns = s->state.finished_ns};
-        s->cursor = (struct block_cursor){0};
+        s->cursor = (struct block_cursor){};
         s->since_ns = clock_wall_ns();
     }
     pthread_mutex_unlock(&s->lock);

@@ -133,7 +133,7 @@ static struct reader *reader_get(struct buf *identity, uint32_t span_count)
             r = list_entry(e, struct reader, link);
     if (!r && (r = malloc(sizeof(*r)))) {
         *r = (struct reader){.identity = *identity, .lock = PTHREAD_MUTEX_INITIALIZER, .span_count = span_count};
-        *identity = (struct buf){0};
+        *identity = (struct buf){};
         list_push_back(&readers.all, &r->link);
     }
     if (r)
@@ -612,7 +612,7 @@ static int note_groups(struct worker_auth_cache *g, const struct rpc_conn *c)
  * of the client, except its session, on which no shared right depends. */
 static int join_reader(struct worker_auth_cache *g, uint32_t span_count)
 {
-    struct buf identity cleanup(buf_fini) = {0};
+    struct buf identity cleanup(buf_fini) = {};
     int r = buf_printf(&identity, "%p %s %u %u ", (void *)g->o.master, g->who.key, g->who.uid, g->who.gid);
     if (r < 0 || (g->groups.n && (r = buf_append(&identity, g->groups.p, g->groups.n)) < 0))
         return r;

@@ -79,7 +79,7 @@ static int note_upload(struct block_store *s, const struct rec_block *b)
 /* Get the store's state of the block. Errors: -ENODATA nothing of the block is here. */
 static int find_held(struct block_store *s, const struct rec_block *b, struct worker_held *ret)
 {
-    struct block_presence p = {0};
+    struct block_presence p = {};
     int r = block_prepare(s, b->inode, b->index);
     while (r == 0 && (r = block_presence(s, b->inode, b->index, &p)) == -CV_NOT_PREPARED)
         r = block_prepare(s, b->inode, b->index); /* the block was unloaded from memory since the last call */
@@ -93,7 +93,7 @@ static int find_held(struct block_store *s, const struct rec_block *b, struct wo
 int worker_block_resolve(struct worker_request *q, uint32_t needed)
 {
     struct rec_block *b = &q->block;
-    struct worker_held held = {0};
+    struct worker_held held = {};
     *b = q->requested;
     int r = note_upload(q->store, b);
     if (r < 0 || !b->epoch)
@@ -128,7 +128,7 @@ uint64_t worker_block_readable(const struct worker_request *q, const struct bloc
  * end as lost. Errors: -ENODATA nothing of it is here, or only an older copy. */
 static int check_written(struct block_store *s, const struct rec_block *b)
 {
-    struct worker_held held = {0};
+    struct worker_held held = {};
     int r = find_held(s, b, &held);
     if (r < 0)
         return r;

@@ -30,7 +30,7 @@ static int space_work(struct worker_request *q)
 
 static void space_changed(struct worker_request *q, int r)
 {
-    struct msg_block_space_response a = {0};
+    struct msg_block_space_response a = {};
     if (r == 0)
         a.boot = worker_route_wrote(q->route, q->flags == BLOCK_PUNCH ? 0 : q->length);
     worker_request_end(q, r, msg_block_space_response_desc(), &a);
@@ -62,7 +62,7 @@ void worker_space_begin(struct worker_request *q)
 
 static int holes_work(struct worker_request *q)
 {
-    struct msg_block_holes_response a = {0};
+    struct msg_block_holes_response a = {};
     int r = worker_block_resolve(q, q->content);
     struct block_key key = worker_block_key(&q->block);
     if (r == 0 && !q->block.epoch)

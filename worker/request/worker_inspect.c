@@ -41,7 +41,7 @@ static struct block_key held_key(const struct worker_request *q)
     return (struct block_key){.inode = q->block.inode, .index = q->block.index, .version = q->presence.version};
 }
 
-/* ---- the disk ----------------------------------------------------------------------------------------------------- */
+/* ---- the disk --------------------------------------------------------------------------------------------------- */
 
 static int read_chunks(struct worker_request *q)
 {
@@ -109,7 +109,7 @@ static int disk_work(struct worker_request *q)
     return q->flags & INSPECT_CHECKSUMS ? read_chunks(q) : 0;
 }
 
-/* ---- the under file system: q->missing is what is left to compare --------------------------------------------------- */
+/* ---- the under file system: q->missing is what is left to compare ----------------------------------------------- */
 
 /* Returns whether the fetched chunk differs from the stored checksums. Of a chunk that was truncated, or that has grown
  * by zeros, the last unit cannot be compared. */
@@ -191,7 +191,7 @@ void worker_inspect_begin(struct worker_request *q)
     worker_request_work(q, disk_work, fetch_next);
 }
 
-/* ---- held_inodes -------------------------------------------------------------------------------------------------- */
+/* ---- held_inodes ------------------------------------------------------------------------------------------------ */
 
 static int held_work(struct worker_request *q)
 {
@@ -221,7 +221,7 @@ void worker_held_begin(struct worker_request *q)
     worker_request_work(q, held_work, held_done);
 }
 
-/* ---- store_check, block_history ------------------------------------------------------------------------------------ */
+/* ---- store_check, block_history --------------------------------------------------------------------------------- */
 
 static void store_checked(struct fill_wait *w)
 {

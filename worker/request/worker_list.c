@@ -79,8 +79,8 @@ static int presence_of(struct worker_volumes *v, uint64_t inode, struct rec_pres
 static int presence_work(struct worker_request *q)
 {
     struct msg_presence m;
-    struct msg_presence_response a = {0};
-    struct buf list = {0};
+    struct msg_presence_response a = {};
+    struct buf list = {};
     int r = msg_presence_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0 && (m.inodes.n % 8 || m.inodes.n / 8 > INODES_MAX))
         r = -EINVAL;
@@ -106,8 +106,8 @@ void worker_presence_begin(struct worker_request *q)
 static int list_work(struct worker_request *q)
 {
     struct msg_block_list m;
-    struct msg_block_list_response a = {0};
-    struct buf list = {0};
+    struct msg_block_list_response a = {};
+    struct buf list = {};
     struct block_info info;
     struct block_presence p;
     enum tier tier;
@@ -152,7 +152,7 @@ static uint64_t pinned_bytes(const struct rec_presence *p)
 static int unpin_work(struct worker_request *q)
 {
     struct msg_unpin m;
-    struct msg_unpin_response a = {0};
+    struct msg_unpin_response a = {};
     int r = msg_unpin_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0 && (m.inodes.n % 8 || m.inodes.n / 8 > INODES_MAX))
         r = -EINVAL;
@@ -174,7 +174,7 @@ void worker_unpin_begin(struct worker_request *q)
 static int free_work(struct worker_request *q)
 {
     struct msg_free m;
-    struct msg_free_response a = {0};
+    struct msg_free_response a = {};
     struct worker_volumes *v = q->net->core->volumes;
     int r = msg_free_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0 && (m.inodes.n % 8 || m.inodes.n / 8 > INODES_MAX))
@@ -232,8 +232,8 @@ static int describe_curve(struct worker_volumes *v, struct buf *points, struct r
 void worker_volume_list_begin(struct worker_request *q)
 {
     struct msg_volume_list m;
-    struct volume_list l = {0};
-    struct buf points cleanup(buf_fini) = {0};
+    struct volume_list l = {};
+    struct buf points cleanup(buf_fini) = {};
     int r = msg_volume_list_decode(q->rpc->body, q->rpc->header.body_len, &m);
     if (r == 0 && m.worker != q->net->core->worker)
         r = -ESTALE;

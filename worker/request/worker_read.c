@@ -49,7 +49,7 @@ static void fail(struct worker_request *q, int r)
 static void count_sent(struct worker_request *q, uint32_t n, bool file)
 {
     /* Count only bytes that cross the network, not a unix socket. */
-    if (rpc_peer_credentials(q->rpc->peer, &(struct net_credentials){0}) < 0)
+    if (rpc_peer_credentials(q->rpc->peer, &(struct net_credentials){}) < 0)
         q->net->core->served_bytes += n;
     WORKER_COUNT(q->net->metrics, read_bytes, n);
     if (file)
@@ -515,7 +515,7 @@ void worker_read_begin(struct worker_request *q)
     q->flags = m.flags;
     q->length = m.offset < q->content ? min(m.length, q->content - m.offset) : 0;
     if (q->length == 0) {
-        struct msg_block_read_response a = {0};
+        struct msg_block_read_response a = {};
         return worker_request_end(q, 0, msg_block_read_response_desc(), &a);
     }
     if (m.home &&

@@ -237,7 +237,7 @@ void worker_request_work(struct worker_request *q, int (*work)(struct worker_req
     submit(q);
 }
 
-/* ---- the background loop ---------------------------------------------------------------------------------------------- */
+/* ---- the background loop ---------------------------------------------------------------------------------------- */
 
 /* Returns the flags that say why the data is fetched. Other kinds of request use those bits differently. */
 static uint32_t purpose_of(const struct worker_request *q)

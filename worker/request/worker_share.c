@@ -38,7 +38,7 @@ void worker_keep_begin(struct worker_request *q)
 void worker_feed_begin(struct worker_request *q)
 {
     struct msg_block_feed m;
-    struct msg_block_feed_response a = {0};
+    struct msg_block_feed_response a = {};
     int r = msg_block_feed_decode(q->rpc->body, q->rpc->header.body_len, &m);
     q->block = m.block;
     r = r ?: m.worker ? worker_block_check(q) : -EINVAL;

@@ -362,7 +362,7 @@ static int fill_work(struct worker_request *q)
 
 static void respond_to_fill(struct worker_request *q)
 {
-    struct block_presence p = {0};
+    struct block_presence p = {};
     int r = block_presence(q->store, q->block.inode, q->block.index, &p);
     struct msg_block_fill_response a = {.filled = q->fetched, .missed = worker_request_missed(q)};
     if (r == 0 && p.version == q->block.version) {

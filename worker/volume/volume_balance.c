@@ -198,7 +198,7 @@ static bool make_space_above(struct volume *to, uint64_t bytes)
 static void consider_up(struct batch *batch, const struct block_key *key)
 {
     struct volume *vol = batch->from;
-    struct page page = {0};
+    struct page page = {};
     int n = list_blocks(vol, (struct block_cursor){key->inode, key->index, .one_file = true}, 1, &page);
     const struct block_info b = page.blocks[0].info;
     const struct block_usage use = page.blocks[0].use;
@@ -259,7 +259,7 @@ static bool rescue(struct volume *vol)
     if (n == 0 || vol->rescue_bytes > vol->misplaced_bytes)
         vol->misplaced_bytes = vol->rescue_bytes;
     if (n == 0) {
-        vol->rescue = (struct volume_walk){0};
+        vol->rescue = (struct volume_walk){};
         vol->rescue_bytes = 0;
     }
     flush(&batch);
@@ -322,7 +322,7 @@ static enum volume_leaving end_walk(struct volume *vol)
 {
     bool nothing = !vol->left_over && !vol->leave_error, was_unused = vol->unused;
     say_why_it_stays(vol);
-    vol->out = (struct volume_walk){0};
+    vol->out = (struct volume_walk){};
     vol->left_over = 0;
     vol->leave_error = 0;
     if (nothing && !vol->abandoned) {

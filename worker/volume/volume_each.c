@@ -322,7 +322,7 @@ uint64_t worker_volumes_free_space(struct worker_volumes *v)
     uint64_t space = 0;
     volume_for_each (vol, v)
         if (volume_hold(vol)) {
-            space += volume_takes_written(vol, &(struct volume_policy){0}) ? volume_free_space(vol) : 0;
+            space += volume_takes_written(vol, &(struct volume_policy){}) ? volume_free_space(vol) : 0;
             volume_unhold(vol);
         }
     return space;
@@ -390,7 +390,7 @@ void worker_volumes_describe(struct worker_volumes *v, void (*visit)(void *, con
 {
     pthread_mutex_lock(&v->lock);
     volume_for_each (vol, v) {
-        struct block_store_status s = {0};
+        struct block_store_status s = {};
         if (vol->state == VOLUME_UNUSED || (!volume_in_service(vol) && !vol->reason[0]))
             continue;
         if (volume_in_service(vol))

@@ -72,7 +72,7 @@ static int gather_block(struct worker_volumes *v, void *arg)
 
 bool volume_gather(struct worker_volumes *v)
 {
-    struct rec_block b = {0};
+    struct rec_block b = {};
     pthread_mutex_lock(&v->lock);
     if (v->gathers.n)
         memcpy(&b, v->gathers.p, sizeof(b));

@@ -81,11 +81,11 @@ static int refuse_empty_disks(const struct worker_dir *dirs, uint32_t count)
 
 int volume_inventory_load(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, uint32_t *ret_home)
 {
-    struct buf newest cleanup(buf_fini) = {0}, next cleanup(buf_fini) = {0};
-    struct volume_inventory_head head = {0};
+    struct buf newest cleanup(buf_fini) = {}, next cleanup(buf_fini) = {};
+    struct volume_inventory_head head = {};
     int r;
     for (uint32_t i = 0; i < count; i++) {
-        struct volume_inventory_head its = {0};
+        struct volume_inventory_head its = {};
         struct block_identity_options id;
         if (block_store_identity(dirs[i].path, &id) < 0 || id.worker_id != v->identity.worker_id)
             continue;
@@ -213,7 +213,7 @@ int worker_volumes_work_at_home(struct worker_volumes *v, int (*work)(void *arg)
 
 int volume_inventory_save(struct worker_volumes *v, const struct volume *probe)
 {
-    struct buf inventory cleanup(buf_fini) = {0};
+    struct buf inventory cleanup(buf_fini) = {};
     uint32_t failures = v->failures;
     /* A new boot id for all writers: the next process will not know which inodes have lost writes. */
     if (failures != v->saved_failures)

@@ -60,7 +60,7 @@ static int add_to_share(struct block_unevictable *sum, uint32_t attachment, uint
 static void publish_shares(struct volume_maintenance *k)
 {
     const struct share *all = (void *)k->counted.p;
-    struct share fullest = {0};
+    struct share fullest = {};
     struct volume_policy policy;
     uint64_t unsaved = 0, scratch = 0;
     for (size_t i = 0; i < k->counted.n / sizeof(*all); i++) {
@@ -96,14 +96,14 @@ static int count_unevictable(struct volume_maintenance *k)
         if (n == 0) {
             buf_fini(&k->counted);
             k->counted = k->counting;
-            k->counting = (struct buf){0};
+            k->counting = (struct buf){};
             publish_shares(k);
             k->volume->dirty_bytes = k->unevictable.dirty;
             k->volume->pinned_bytes = k->unevictable.pinned;
             k->volume->unevictable_offset = k->unevictable.dirty + k->unevictable.pinned - k->taken_bytes;
             k->volume->counted = true;
-            k->cursor = (struct block_cursor){0};
-            k->unevictable = (struct block_unevictable){0};
+            k->cursor = (struct block_cursor){};
+            k->unevictable = (struct block_unevictable){};
             break;
         }
     }

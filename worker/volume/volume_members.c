@@ -93,7 +93,7 @@ static bool is_open_elsewhere(struct worker_volumes *v, uint32_t id, const char 
 
 int volume_members_check(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count, const char *origin)
 {
-    uint32_t ids[WORKER_VOLUMES_MAX] = {0};
+    uint32_t ids[WORKER_VOLUMES_MAX] = {};
     char other[WORKER_PATH_MAX], theirs[UUID_STRING], ours[UUID_STRING];
     for (uint32_t i = 0; i < count; i++) {
         const char *path = dirs[i].path;
@@ -170,7 +170,7 @@ static int format(struct volume *vol, uint32_t *ret_id)
 static int identify(struct volume *vol, const char **ret_why)
 {
     struct worker_volumes *v = vol->all;
-    struct block_identity_options id = {0};
+    struct block_identity_options id = {};
     int r = block_store_identity(vol->path, &id);
     if (r == -CV_NOT_FORMATTED && vol->named &&
         (!vol->id || vol->tier == TIER_MEM || (v->o.options->temporary && !v->running))) {
@@ -231,7 +231,7 @@ static int open_store(struct volume *vol)
     struct worker_volumes *v = vol->all;
     struct block_store *store;
     if (!vol->named)
-        vol->dir = (struct worker_dir){0};
+        vol->dir = (struct worker_dir){};
     snprintf(vol->dir.path, sizeof(vol->dir.path), "%s", vol->path);
     vol->size = worker_dir_capacity(&vol->dir, v->o.options);
     const uint64_t reserve = vol->tier == TIER_MEM ? 0 : v->o.options->reserve_bytes;
@@ -261,7 +261,7 @@ static int open_store(struct volume *vol)
     v->next_boot = v->next_boot ?: v->has_inventory && !v->boot ? random_u64() | 1 : vol->boot;
     vol->counted = false;
     vol->full_until_ns = 0;
-    vol->trim = vol->down = vol->out = vol->expiry = vol->rescue = (struct volume_walk){0};
+    vol->trim = vol->down = vol->out = vol->expiry = vol->rescue = (struct volume_walk){};
     vol->left_over = 0;
     vol->rescue_bytes = 0;
     vol->misplaced_bytes = 0;
@@ -428,12 +428,12 @@ static struct volume *find_path(struct worker_volumes *v, const char *path)
  * path counts only if the id is unreadable. */
 static void name_all(struct worker_volumes *v, const struct worker_dir *dirs, uint32_t count)
 {
-    bool done[WORKER_VOLUMES_MAX] = {0};
+    bool done[WORKER_VOLUMES_MAX] = {};
     volume_for_each (vol, v)
         vol->named = false;
     for (int by_path = 0; by_path < 2; by_path++)
         for (uint32_t i = 0; i < count; i++) {
-            struct block_identity_options id = {0};
+            struct block_identity_options id = {};
             if (done[i] ||
                 (!by_path && (is_hanging_path(v, dirs[i].path) || block_store_identity(dirs[i].path, &id) < 0)))
                 continue;
@@ -587,7 +587,7 @@ void volume_members_tend(struct worker_volumes *v)
 
 static int find_written(struct volume *vol, void *arg)
 {
-    struct block_cursor cursor = {0};
+    struct block_cursor cursor = {};
     struct block_info page[256];
     struct block_found found;
     int n;

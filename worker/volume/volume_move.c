@@ -216,7 +216,7 @@ static void tidy_one(struct volume *vol, const struct block_moving *b)
 static int tidy_work(struct worker_volumes *v, void *slot)
 {
     struct volume *vol = &v->volumes[*(ptrdiff_t *)slot];
-    struct block_cursor cursor = {0};
+    struct block_cursor cursor = {};
     struct block_moving page[PAGE];
     int n;
     if (!volume_hold(vol))
@@ -281,7 +281,7 @@ int worker_volumes_spill(struct worker_volumes *v, const struct rec_block *b, ui
 int worker_volumes_bring(struct worker_volumes *v, const struct rec_block *b, unsigned tiers)
 {
     struct volume *from cleanup(volume_unholdp) = NULL, *to cleanup(volume_unholdp) = NULL;
-    struct block_found found = {0};
+    struct block_found found = {};
     int r = tiers & v->tiers ? volume_lookup(v, b, &from, &found) : 0;
     if (r < 0 || !found.chunks || found.written || tiers >> from->tier & 1)
         return r;

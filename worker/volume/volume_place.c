@@ -226,7 +226,7 @@ static int find_copy(struct copy *c, uint64_t inode, uint32_t index)
     if (block_io_lost(r))
         block_store_io_error(c->volume->store, r, "reading the index");
     if (r < 0 && volume_is_out(c->volume)) {
-        c->found = (struct block_found){0};
+        c->found = (struct block_found){};
         return 0;
     }
     return r;
@@ -260,6 +260,6 @@ int volume_find(struct worker_volumes *v, uint64_t inode, uint32_t index, bool t
     if (r < 0)
         return r;
     *ret = best ? best->volume : NULL;
-    *ret_found = best ? best->found : (struct block_found){0};
+    *ret_found = best ? best->found : (struct block_found){};
     return 0;
 }

@@ -263,7 +263,7 @@ static int compare_policies(const void *a, const void *b)
 
 int worker_volumes_set_policies(struct worker_volumes *v, const struct volume_policy *policies, uint32_t count)
 {
-    struct buf sorted = {0};
+    struct buf sorted = {};
     bool has_shares = false;
     if (count && buf_append(&sorted, policies, count * sizeof(*policies)) < 0)
         return -ENOMEM;

@@ -48,7 +48,7 @@ static int trim_to(struct volume *vol, uint32_t attachment, uint64_t most)
             r = freed ? block_store_attachment_bytes(vol->store, attachment, &has) : 0;
         }
         if (n == 0) {
-            vol->trim.cursor = (struct block_cursor){0};
+            vol->trim.cursor = (struct block_cursor){};
             round++;
         }
         r = n < 0 ? n : r;
@@ -129,7 +129,7 @@ static void expire(struct volume *vol, uint64_t shortest_ms)
 
 static int trim_work(struct volume *vol, void *arg)
 {
-    struct buf copy cleanup(buf_fini) = {0};
+    struct buf copy cleanup(buf_fini) = {};
     uint64_t shortest_ms = UINT64_MAX;
     pthread_mutex_lock(&vol->all->lock);
     if (vol->all->policies.n)

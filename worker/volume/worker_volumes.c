@@ -125,7 +125,7 @@ static uint64_t serve(struct worker_volumes *v)
     uint64_t pause_ns = NS_PER_S;
     pthread_mutex_lock(&v->lock);
     struct buf dirs cleanup(buf_fini) = v->next_dirs;
-    v->next_dirs = (struct buf){0};
+    v->next_dirs = (struct buf){};
     pthread_mutex_unlock(&v->lock);
     if (dirs.n)
         volume_members_apply(v, dirs_of(&dirs), count_of(&dirs));
@@ -184,7 +184,7 @@ static struct worker_volumes *make(const struct worker_volumes_options *o)
 
 int worker_volumes_open(const struct worker_volumes_options *o, struct worker_volumes **ret)
 {
-    struct buf dirs cleanup(buf_fini) = {0};
+    struct buf dirs cleanup(buf_fini) = {};
     struct worker_volumes *v = make(o);
     int r = v ? volume_routes_init(v) : -ENOMEM;
     r = r ?: parse_dirs(&o->options->dirs, &dirs);
@@ -270,7 +270,7 @@ struct block_curve *worker_volumes_curve(const struct worker_volumes *v)
 
 int worker_volumes_set_dirs(struct worker_volumes *v, const struct option_list *list, const char *origin)
 {
-    struct buf dirs cleanup(buf_fini) = {0};
+    struct buf dirs cleanup(buf_fini) = {};
     int r = parse_dirs(list, &dirs) ?: volume_members_check(v, dirs_of(&dirs), count_of(&dirs), origin);
     if (r < 0)
         return r;
@@ -301,7 +301,7 @@ int worker_volumes_fit(struct worker_volumes *v, uint64_t cache_bytes, char *why
     volume_for_each (vol, v)
         sum += vol->state == VOLUME_SERVING ? vol->size : 0;
     volume_for_each (vol, v) {
-        struct statvfs fs = {0};
+        struct statvfs fs = {};
         if (!cache_bytes || vol->state != VOLUME_SERVING || !volume_hold(vol))
             continue;
         least = max(least, (uint64_t)((unsigned __int128)block_store_size_min(vol->store) * sum / vol->size));

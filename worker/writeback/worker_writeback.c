@@ -45,7 +45,7 @@ struct taker {
 
 static void advance_poller(struct taker *k);
 
-/* ---- blocks that the store has now --------------------------------------------------------------------------------- */
+/* ---- blocks that the store has now ------------------------------------------------------------------------------ */
 
 struct rebasing {
     struct saved_blocks *saved;
@@ -105,12 +105,12 @@ static void take_saved(struct taker *k, const struct wire_list *blocks)
     }
 }
 
-/* ---- polling ------------------------------------------------------------------------------------------------------- */
+/* ---- polling ---------------------------------------------------------------------------------------------------- */
 
 static void on_response(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct taker *k = container_of(call, struct taker, call);
-    struct msg_writeback_take_response a = {0};
+    struct msg_writeback_take_response a = {};
     if (result == 0)
         result = msg_writeback_take_response_decode(f->body, f->header.body_len, &a);
     k->responded_ns = max(k->responded_ns, a.time_ns);
@@ -209,7 +209,7 @@ static void on_attachment(void *arg, uint32_t attachment)
     advance_poller(k);
 }
 
-/* ---- life ---------------------------------------------------------------------------------------------------------- */
+/* ---- life ------------------------------------------------------------------------------------------------------- */
 
 int worker_writeback_new(const struct worker_writeback_options *o, struct worker_writeback **ret)
 {

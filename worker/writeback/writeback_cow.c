@@ -34,7 +34,7 @@ static enum cow_state state_at(const struct writeback_cow *s, uint64_t offset)
     return s->states ? s->states[offset >> s->block_shift] : LIVE;
 }
 
-/* ---- reading ------------------------------------------------------------------------------------------------------- */
+/* ---- reading ---------------------------------------------------------------------------------------------------- */
 
 /* Returns how many of the n bytes lie in blocks with the same state as the first. */
 static uint64_t run_length(const struct writeback_cow *s, uint64_t offset, uint64_t n)
@@ -93,7 +93,7 @@ void writeback_cow_read(struct writeback_cow *s, struct cow_read *rd)
     writeback_reader_submit(s->reader, &rd->request);
 }
 
-/* ---- copying ------------------------------------------------------------------------------------------------------- */
+/* ---- copying ---------------------------------------------------------------------------------------------------- */
 
 static void request_ended(struct writeback_request *q);
 

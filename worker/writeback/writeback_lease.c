@@ -24,7 +24,7 @@
 #define WATCH_BUSY_NS  (20 * NS_PER_MS) /* between queries to the leader while writers are changing the file */
 #define PARTS_A_REPORT 256u
 
-/* ---- the store ----------------------------------------------------------------------------------------------------- */
+/* ---- the store -------------------------------------------------------------------------------------------------- */
 
 static void got_store(struct attachment_wait *w, int result, struct ufs *u, bool early)
 {
@@ -61,7 +61,7 @@ struct task *task_op_ended(struct ufs_op *op)
     return t;
 }
 
-/* ---- the leader ---------------------------------------------------------------------------------------------------- */
+/* ---- the leader ------------------------------------------------------------------------------------------------- */
 
 static struct wire_list next_parts(struct task *t, struct buf *list)
 {
@@ -85,7 +85,7 @@ static void send_report(struct task *t, struct worker_call *call, uint8_t outcom
     const uint64_t sent_bytes =
         t->segments.sent_bytes + max(up->sent_bytes, t->description.n ? min(t->cow.read_bytes / 2, t->what.size) : 0);
     const uint64_t progress_ns = t->store_watch.progress_ns;
-    struct buf parts cleanup(buf_fini) = {0};
+    struct buf parts cleanup(buf_fini) = {};
     char upload_id[UFS_UPLOAD_ID_MAX];
     const char *mark = t->began_early && *up->upload_id ? WRITEBACK_EARLY_ID : "";
     if (snprintf(upload_id, sizeof(upload_id), "%s%s", mark, up->upload_id) >= (int)sizeof(upload_id))
@@ -105,7 +105,7 @@ static void send_report(struct task *t, struct worker_call *call, uint8_t outcom
         .done_bytes = sent_bytes + t->segments.copied_bytes + up->copied_bytes + up->resumed_bytes,
         .parts = up->parts,
         .parts_done = up->parts_done,
-        .part_list = outcome != WRITEBACK_READ && up->upload_id[0] ? next_parts(t, &parts) : (struct wire_list){0},
+        .part_list = outcome != WRITEBACK_READ && up->upload_id[0] ? next_parts(t, &parts) : (struct wire_list){},
         .took_ms = (clock_ns() - t->began_ns) / NS_PER_MS,
         .read_bytes = t->cow.read_bytes,
         .copied_first = t->cow.copied_first,
@@ -185,7 +185,7 @@ static void renew_fired(struct loop_timer *timer)
     task_renew(container_of(timer, struct task, renew_timer));
 }
 
-/* ---- the end ------------------------------------------------------------------------------------------------------- */
+/* ---- the end ---------------------------------------------------------------------------------------------------- */
 
 static void reported(struct worker_call *call, int result, const struct rpc_frame *f)
 {
@@ -247,7 +247,7 @@ void task_fail(struct task *t, int error, const char *message)
     task_end(t, WRITEBACK_FAILED);
 }
 
-/* ---- the hold ------------------------------------------------------------------------------------------------------ */
+/* ---- the hold --------------------------------------------------------------------------------------------------- */
 
 bool task_is_unchanged(struct ufs_upload *up, uint64_t offset, uint64_t n)
 {
@@ -318,7 +318,7 @@ static void refresh_size(struct task *t)
 static void watched(struct worker_call *call, int result, const struct rpc_frame *f)
 {
     struct task *t = container_of(call, struct task, watch);
-    struct msg_writeback_report_response a = {0};
+    struct msg_writeback_report_response a = {};
     t->watching = false;
     if (t->ending)
         return free_when_quiet(t);
@@ -354,7 +354,7 @@ static void blocks_copied(struct writeback_cow *s)
     loop_timer_start(t->tasks->o->loop, &t->watch_timer, clock_ns());
 }
 
-/* ---- the content --------------------------------------------------------------------------------------------------- */
+/* ---- the content ------------------------------------------------------------------------------------------------ */
 
 struct reading {
     struct cow_read read;
@@ -370,7 +370,7 @@ static void read_checked(struct worker_call *call, int result, const struct rpc_
     struct reading *x = container_of(call, struct reading, call);
     struct task *t = x->task;
     struct ufs_read *rd = x->rd;
-    struct msg_writeback_report_response a = {0};
+    struct msg_writeback_report_response a = {};
     int got = x->result;
     free(x);
     if (result == 0)

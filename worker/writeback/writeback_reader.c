@@ -32,7 +32,7 @@ static bool moves_content(const struct writeback_request *q)
 
 static void start(struct writeback_reader *r, struct writeback_request *q)
 {
-    static const struct curvine_caller root = {0};
+    static const struct curvine_caller root = {};
     q->request.caller = &root;
     q->request.done = request_done;
     q->request.timeout_ms = moves_content(q) ? READ_MS : CALL_MS;
@@ -63,7 +63,7 @@ static void near_done(struct io_op *op, int result)
 static int open_work(void *arg)
 {
     struct writeback_reader *r = arg;
-    struct buf masters cleanup(buf_fini) = {0};
+    struct buf masters cleanup(buf_fini) = {};
     int e = 0;
     for (uint32_t i = 0; i < r->cluster->masters.n && e == 0; i++)
         e = buf_printf(&masters, "%s%s", i ? "," : "", r->cluster->masters.items[i]);

@@ -56,7 +56,7 @@ void task_segments_upload(struct task *t, struct ufs *u, void (*done)(struct ufs
                               .watch = up->watch,
                               .previous = up->previous,
                               .source = up->source,
-                              .base = copies ? up->base : (struct ufs_from){0},
+                              .base = copies ? up->base : (struct ufs_from){},
                               .unchanged = up->unchanged};
     t->segments.uploaded = done;
     t->segments.offset = 0;

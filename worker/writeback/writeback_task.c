@@ -67,12 +67,12 @@ static void recall_parts(struct task *t)
     if (e->name != upload_name(t))
         return;
     t->known = e->parts;
-    *e = (struct early_parts){0};
+    *e = (struct early_parts){};
     t->upload.known = (const void *)t->known.p;
     t->upload.known_count = t->what.flags & WRITEBACK_AGAIN ? 0 : t->known.n / sizeof(struct ufs_part);
 }
 
-/* ---- writing ------------------------------------------------------------------------------------------------------- */
+/* ---- writing ---------------------------------------------------------------------------------------------------- */
 
 static void stat_key(struct task *t, struct ufs *u);
 
@@ -294,7 +294,7 @@ static void open_and_write(struct task *t)
     writeback_reader_submit(t->tasks->reader, &t->file_request);
 }
 
-/* ---- renaming, and attributes in place ----------------------------------------------------------------------------- */
+/* ---- renaming, and attributes in place -------------------------------------------------------------------------- */
 
 static void start_next_request(struct task *t);
 
@@ -386,7 +386,7 @@ static bool was_placed(struct task *t, struct ufs *u, const struct ufs_identity 
     return true;
 }
 
-/* ---- checks first ------------------------------------------------------------------------------------------------- */
+/* ---- checks first ----------------------------------------------------------------------------------------------- */
 
 /* Deletes the segments after a conflict. An earlier attempt may have left some, which no row records. */
 static void abandon_segments(struct task *t, struct ufs *u)

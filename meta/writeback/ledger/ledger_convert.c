@@ -64,7 +64,7 @@ static int convert_inode(struct ledger *l, enum writeback_keyspace keyspace, str
 /* convert_inodes() and delete_rows() handle one page, and return 1 if the keyspace may have more. */
 static int convert_inodes(struct ledger *l, enum writeback_keyspace keyspace)
 {
-    struct writeback_place page[LEDGER_PAGE], from = {0};
+    struct writeback_place page[LEDGER_PAGE], from = {};
     *(keyspace == KEYSPACE_CLAIM ? &from.a : &from.b) = l->counters.convert_from;
     const uint32_t count = ledger_keyspace_read(l, keyspace, from, page);
     int failure = l->error;

@@ -20,7 +20,7 @@ static int revisit_at(struct ledger *l, struct writeback_item *t, uint64_t due_n
     return ledger_commit(l);
 }
 
-/* --- steps ---------------------------------------------------------------------------------------------------------- */
+/* --- steps ------------------------------------------------------------------------------------------------------- */
 
 static int check_step(struct ledger *l, struct writeback_item *t)
 {
@@ -102,7 +102,7 @@ static int advance_early_upload(struct ledger *l, struct writeback_item *t)
     return revisit_at(l, t, now + (is_growing ? WRITEBACK_EARLY_NS : WRITEBACK_DELAY_NS));
 }
 
-/* --- without entries ------------------------------------------------------------------------------------------------ */
+/* --- without entries --------------------------------------------------------------------------------------------- */
 
 static int record_again(struct ledger *l, struct writeback_item *t)
 {
@@ -141,7 +141,7 @@ static int keep_queued_as_saved(struct ledger *l, struct writeback_item *t)
  * blocks. */
 static int make_clean(struct ledger *l, struct writeback_item *t, uint64_t due_ns)
 {
-    struct buf blocks cleanup(buf_fini) = {0};
+    struct buf blocks cleanup(buf_fini) = {};
     int r = writeback_offer_is_anothers(l->offer, t);
     if (r != 0)
         return r < 0 ? r : LEDGER_PASSED;
@@ -250,7 +250,7 @@ static int finish(struct ledger *l, struct writeback_item *t)
     return named ? finish_named(l, t, next.id) : finish_removed(l, t, next.id);
 }
 
-/* --- the visit ------------------------------------------------------------------------------------------------------ */
+/* --- the visit --------------------------------------------------------------------------------------------------- */
 
 /* Returns when to check a delegated inode again, or 0 if it is not delegated. The mount may keep the delegation for a
  * second, unless this is a large file that can begin its upload. */

@@ -31,7 +31,7 @@
 #define REWRITE_NS (2000 * WRITEBACK_MS) /* a program that saves a small file closes it within this time */
 #define CHAIN_MAX  8u
 
-/* --- S5: a version that its program has emptied --------------------------------------------------------------------- */
+/* --- S5: a version that its program has emptied ------------------------------------------------------------------ */
 
 /*
  * A truncation to zero has destroyed the version of a file that e was to upload. May a reader of the store need that
@@ -72,7 +72,7 @@ bool ledger_may_give_up(struct ledger *l, struct writeback_item *t, const struct
     return emptied_ns < l->horizon_ns && (special_name_is(SPECIAL_LOG, e->row.key) || !is_missed(l, e, emptied_ns));
 }
 
-/* --- W7 and W8: directories whose content is replaced --------------------------------------------------------------- */
+/* --- W7 and W8: directories whose content is replaced ------------------------------------------------------------ */
 
 /* Returns the scope that follows from the marker's name. The scope in its entry may be one directory wider
  * (widen_marker_scope()). */

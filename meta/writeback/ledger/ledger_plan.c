@@ -50,7 +50,7 @@ struct visit {
     struct writeback_item *t;
 };
 
-/* --- waiting -------------------------------------------------------------------------------------------------------- */
+/* --- waiting ----------------------------------------------------------------------------------------------------- */
 
 uint64_t ledger_recheck_ns(const struct ledger *l, uint64_t since_ns)
 {
@@ -183,7 +183,7 @@ int ledger_block(struct ledger *l, struct writeback_item *t, uint32_t error)
     return ledger_commit(l);
 }
 
-/* --- steps ---------------------------------------------------------------------------------------------------------- */
+/* --- steps ------------------------------------------------------------------------------------------------------- */
 
 static struct writeback_successor successor_of(struct ledger *l, const struct writeback_item *t)
 {
@@ -285,7 +285,7 @@ static int preserve_object(struct visit n, struct ledger_key *k, const struct wr
     return try_step(n, user, s);
 }
 
-/* --- deletions ------------------------------------------------------------------------------------------------------ */
+/* --- deletions --------------------------------------------------------------------------------------------------- */
 
 static void note_clash(struct ledger *l, struct ledger_entry *e)
 {
@@ -387,7 +387,7 @@ static int clear_clashes(struct visit n)
     return GOES_ON;
 }
 
-/* --- replaced directories ------------------------------------------------------------------------------------------- */
+/* --- replaced directories ---------------------------------------------------------------------------------------- */
 
 static int await_deletion(struct visit n, struct ledger_entry *deletion)
 {
@@ -443,7 +443,7 @@ static int await_old_marker(struct visit n, const struct ledger_key *k)
         return GOES_ON;
     const bool has_old = ledger_find_old_marker(l, n.t, n.e, &found);
     const struct ledger_ref first =
-        has_old ? ledger_key_first(ledger_key(l, found.row.key, false)) : (struct ledger_ref){0};
+        has_old ? ledger_key_first(ledger_key(l, found.row.key, false)) : (struct ledger_ref){};
     const bool may_replace = has_old || k->row.has_object || l->counters.newest_ns >= l->horizon_ns;
     if (may_replace && ledger_find_above(l, n.e, KIND(ARRIVAL), ledger_path_above(k->key), &found))
         return wait_for_entry(n, &found);
@@ -463,7 +463,7 @@ static int await_old_marker(struct visit n, const struct ledger_key *k)
 static int await_old_files(struct visit n, const struct ledger_key *k)
 {
     struct ledger *l = n.l;
-    struct ledger_entry dir = {0}, found;
+    struct ledger_entry dir = {}, found;
     if (!ledger_follows_deletions(l, n.e, &dir.row.key))
         return GOES_ON;
     const struct ledger_path path = ledger_path_of(dir.row.key);
@@ -485,7 +485,7 @@ static int await_old_files(struct visit n, const struct ledger_key *k)
     return GOES_ON;
 }
 
-/* --- writes --------------------------------------------------------------------------------------------------------- */
+/* --- writes ------------------------------------------------------------------------------------------------------ */
 
 /*
  * Handles a write whose file has no finalized version to upload. A later entry, or a program that is still writing,
@@ -528,7 +528,7 @@ static int choose_move(struct visit n, struct ledger_step *s)
     s->moves = l->real && s->is_stored && !S_ISDIR(n.t->inode.mode);
     if (!s->moves || text_equal(n.t->at.key, s->key))
         return GOES_ON;
-    if (n.e->row.flags & ENTRY_CARRIED && ledger_find_below(l, n.e, KIND(RENAME), (struct ledger_path){0}, &rename))
+    if (n.e->row.flags & ENTRY_CARRIED && ledger_find_below(l, n.e, KIND(RENAME), (struct ledger_path){}, &rename))
         return wait_for_entry(n, &rename);
     if (!ledger_is_closed(l, n.e) && !ledger_is_called_in(l))
         return postpone(n, REASON_QUIET, 0);

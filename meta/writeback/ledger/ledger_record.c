@@ -28,7 +28,7 @@
 #define OPERATION_NS   16u
 #define LONG_KEY_BYTES 2000u /* the key of a path that is too long keeps this many bytes */
 
-/* --- entries -------------------------------------------------------------------------------------------------------- */
+/* --- entries ----------------------------------------------------------------------------------------------------- */
 
 void ledger_want_cutoff(struct ledger *l)
 {
@@ -108,7 +108,7 @@ static enum ledger_kind data_kind(const struct meta_inode *i)
 /* Adds an entry that says that the key should hold this inode, or nothing. The new entry replaces the key's open entry. */
 static struct ledger_entry *add_entry(struct ledger *l, struct ledger_key *k, const struct meta_inode *i, bool writes)
 {
-    struct text scope = {0};
+    struct text scope = {};
     struct ledger_entry *old = ledger_entry(l, ledger_key_last(k));
     const bool is_users = old && old->row.kind != KIND_SWEEP; /* a user may give a file the name of a staging key */
     const bool staging = !writes && !is_users && writeback_is_staging_key(k->key),
@@ -183,7 +183,7 @@ static void leave_key(struct ledger *l, struct writeback_item *t, struct text ke
         drop_needless(l, k);
 }
 
-/* --- keys and objects ----------------------------------------------------------------------------------------------- */
+/* --- keys and objects -------------------------------------------------------------------------------------------- */
 
 void ledger_key_set_object(struct ledger_key *k, struct rec_writeback_object o, uint64_t inode)
 {
@@ -232,12 +232,12 @@ void ledger_forget_object(struct ledger *l, struct writeback_item *t)
 {
     ledger_leave_object(l, t);
     writeback_forget_object(&t->inode);
-    t->at = (struct rec_writeback_object){0};
+    t->at = (struct rec_writeback_object){};
     t->row.saved_version_ns = LEDGER_NEVER_FINALIZED;
     ledger_item_put(l, t, t->inode.writeback_due_ns ?: t->inode.nlink ? l->u->now_ns : 0);
 }
 
-/* --- items ---------------------------------------------------------------------------------------------------------- */
+/* --- items ------------------------------------------------------------------------------------------------------- */
 
 /*
  * Converts a writeback row from before feature level 13: its obsolete object and its step move into the ledger's rows
@@ -271,7 +271,7 @@ static void take_over_keys(struct ledger *l, struct writeback_item *t)
         if (keys[n].n && !text_equal(keys[n], row->known_key) && (n == 0 || !writeback_is_staging_key(keys[n])))
             leave_key(l, t, keys[n]);
     if (!writeback_obsolete_is_original(t)) /* otherwise the inode's next upload still inherits from that object */
-        writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
+        writeback_item_set_obsolete(t, (struct rec_writeback_object){});
     if (row->round_doubtful)
         t->inode.ledger_flags |= LEDGER_DOUBTFUL;
     row->late_until_ns = row->blocker_ns = row->round_stage = 0;
@@ -320,7 +320,7 @@ struct ledger_entry *ledger_item_entry(struct ledger *l, struct writeback_item *
     return first; /* W1: an inode's writes run in order */
 }
 
-/* --- recording one inode -------------------------------------------------------------------------------------------- */
+/* --- recording one inode ----------------------------------------------------------------------------------------- */
 
 struct scratch {
     char key[META_UFS_AT_MAX], content[INLINE_MAX];
@@ -528,7 +528,7 @@ static void record_item(struct ledger *l, struct writeback_item *t, struct scrat
     ledger_item_put(l, t, due_after_change(l, t, moved));
 }
 
-/* --- the inbox ------------------------------------------------------------------------------------------------------ */
+/* --- the inbox --------------------------------------------------------------------------------------------------- */
 
 /* Has this directory's path changed because a directory above it was renamed, while it is not yet queued as moved? */
 static bool is_left_behind(struct ledger *l, uint64_t directory)

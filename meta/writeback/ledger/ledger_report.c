@@ -14,7 +14,7 @@ static uint64_t late_until_ns(const struct ledger *l, const struct msg_writeback
     return in_doubt ? l->u->now_ns + ledger_fence_ns(l) : 0;
 }
 
-/* --- deletions ------------------------------------------------------------------------------------------------------ */
+/* --- deletions --------------------------------------------------------------------------------------------------- */
 
 /*
  * Finds the key that a deletion's report is about. A worker adds a '/' to the key of a directory. The key of a file can
@@ -72,7 +72,7 @@ static int report_deletion(struct ledger *l, const struct msg_writeback_report *
     return ledger_commit(l);
 }
 
-/* --- steps ---------------------------------------------------------------------------------------------------------- */
+/* --- steps ------------------------------------------------------------------------------------------------------- */
 
 /* Should the worker give the upload up? */
 static bool is_cancelled(const struct ledger *l, const struct writeback_item *t, const struct ledger_entry *e)
@@ -111,7 +111,7 @@ static void take_object(struct ledger *l, struct writeback_item *t, struct rec_w
     writeback_record_step_done(t);
     if (t->row.predecessor && writeback_step_inherits(i, t->row.step, o.key)) {
         ledger_wake_inode(l, t->row.predecessor);
-        writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
+        writeback_item_set_obsolete(t, (struct rec_writeback_object){});
         t->row.predecessor = 0;
     }
     const bool has_read_file = t->row.step == WRITEBACK_UPLOAD && S_ISREG(i->mode);
@@ -276,7 +276,7 @@ static bool has_lost_object(const struct writeback_item *t, const struct ledger_
 
 static int report_step(struct ledger *l, const struct msg_writeback_report *msg)
 {
-    struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {0};
+    struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {};
     struct writeback_item *t = ledger_item(l, msg->inode);
     if (!t || !t->row.step || t->row.task_id != msg->task_id)
         return l->error ?: -ESTALE;

@@ -26,11 +26,11 @@ static_assert(INLINE_MAX <= META_LEDGER_DATA_MAX, "a small marker fits its entry
 
 static const uint8_t no_value[] = {META_ROW_VERSION};
 
-/* --- paths and index keys ------------------------------------------------------------------------------------------- */
+/* --- paths and index keys ---------------------------------------------------------------------------------------- */
 
 static struct ledger_path path_up_to(struct text key, uint32_t end)
 {
-    struct ledger_path p = {0};
+    struct ledger_path p = {};
     for (uint32_t at = 0, from = 0; at < end && p.depth < LEDGER_DEPTH_MAX; at++)
         if (at == key.n || key.p[at] == '/') {
             put_be32(p.hashes[p.depth++], (uint32_t)hash_bytes(0, key.p + from, at - from) | 1u << 31);
@@ -106,7 +106,7 @@ static struct text index_key(const struct ledger *l, struct ledger_ref id, const
     return index_end(out, order_prefix(l, &range, out), ~ledger_entry_order(e), id);
 }
 
-/* --- scans ---------------------------------------------------------------------------------------------------------- */
+/* --- scans ------------------------------------------------------------------------------------------------------- */
 
 uint32_t ledger_page(void)
 {
@@ -173,7 +173,7 @@ uint64_t ledger_count(const struct ledger *l, uint32_t kinds, uint32_t generatio
     return sum;
 }
 
-/* --- loading -------------------------------------------------------------------------------------------------------- */
+/* --- loading ----------------------------------------------------------------------------------------------------- */
 
 /* Copies a row's value to `out`, since a later read or put can move it. Returns its length, or 0 if there is no row. */
 static uint32_t load(struct ledger *l, enum writeback_keyspace keyspace, struct writeback_place place, uint8_t *out,
@@ -200,7 +200,7 @@ void ledger_begin(struct ledger *l)
     l->generations[0] = (struct ledger_generation){.due_from_ns = UINT64_MAX};
     l->generation_count = 1;
     const uint32_t n =
-        l->counters.entries ? load(l, KEYSPACE_COUNTS, (struct writeback_place){0}, bytes, sizeof(bytes)) : 0;
+        l->counters.entries ? load(l, KEYSPACE_COUNTS, (struct writeback_place){}, bytes, sizeof(bytes)) : 0;
     if (n && ledger_ok(l, meta_ledger_counts_decode(key_of(bytes, n), &counts))) {
         memcpy(l->generations, counts.words, counts.word_count * sizeof(uint64_t));
         l->generation_count = counts.word_count * sizeof(uint64_t) / sizeof(l->generations[0]);
@@ -237,7 +237,7 @@ bool ledger_key_peek(struct ledger *l, struct text key, bool directory, struct l
     ret->stored_n = load(l, KEYSPACE_KEY, writeback_claim_place(key, directory), ret->stored, sizeof(ret->stored));
     if (ret->stored_n && ledger_ok(l, meta_ledger_key_decode(key_of(ret->stored, ret->stored_n), &ret->row)))
         return true;
-    ret->row = (struct meta_ledger_key){0};
+    ret->row = (struct meta_ledger_key){};
     return false;
 }
 
@@ -299,13 +299,13 @@ void ledger_item_put(struct ledger *l, struct writeback_item *t, uint64_t due_ns
 void ledger_wake_inode(struct ledger *l, uint64_t inode)
 {
     const uint32_t mark = texts_mark(l->u);
-    int r = read_inode(l->u, inode, &(struct meta_inode){0});
+    int r = read_inode(l->u, inode, &(struct meta_inode){});
     texts_release(l->u, mark);
     if (r != -ENOENT && r != -CV_BAD_FORMAT && ledger_ok(l, r) && l->wake_count < array_size(l->wakes))
         l->wakes[l->wake_count++] = inode;
 }
 
-/* --- committing ----------------------------------------------------------------------------------------------------- */
+/* --- committing -------------------------------------------------------------------------------------------------- */
 
 static struct ledger_generation *generation_get(struct ledger *l, uint32_t number)
 {
@@ -399,7 +399,7 @@ static void commit_counts(struct ledger *l)
     l->generation_count = kept;
     counts.word_count = kept * sizeof(l->generations[0]) / sizeof(uint64_t);
     memcpy(counts.words, l->generations, kept * sizeof(l->generations[0]));
-    writeback_value_put(l->u, l->attachment, KEYSPACE_COUNTS, (struct writeback_place){0},
+    writeback_value_put(l->u, l->attachment, KEYSPACE_COUNTS, (struct writeback_place){},
                         key_of(value, l->counters.entries ? meta_ledger_counts_encode(&counts, value) : 0));
     writeback_counters_put(l->u, l->attachment, &l->counters);
 }

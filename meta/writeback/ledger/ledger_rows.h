@@ -186,7 +186,7 @@ static inline struct ledger_ref ledger_key_last(const struct ledger_key *k)
 static inline struct rec_writeback_object ledger_key_object(const struct ledger_key *k)
 {
     return k->row.has_object ? (struct rec_writeback_object){k->key, k->row.etag, k->row.size, k->row.mtime_ns}
-                             : (struct rec_writeback_object){0};
+                             : (struct rec_writeback_object){};
 }
 static inline uint64_t ledger_fence_ns(const struct ledger *l)
 {

@@ -43,7 +43,7 @@ static bool is_due(struct run *u, uint64_t due_ns)
     return due_ns <= u->now_ns;
 }
 
-/* --- entries without an inode --------------------------------------------------------------------------------------- */
+/* --- entries without an inode ------------------------------------------------------------------------------------ */
 
 static int advance_entry(struct taking *k, struct ledger_ref id)
 {
@@ -134,7 +134,7 @@ static void release_lost_deletions(struct taking *k, uint32_t generation)
     }
 }
 
-/* --- inodes --------------------------------------------------------------------------------------------------------- */
+/* --- inodes ------------------------------------------------------------------------------------------------------ */
 
 /* Visits the due inodes. The remembered head of the queue (hint_ns) is updated first, because visits put inodes back
  * there. */
@@ -155,7 +155,7 @@ static void take_inodes(struct taking *k)
         hints->served_ns = min(n < w.count ? w.due[n].a : w.end_ns, u->now_ns);
 }
 
-/* --- the request ---------------------------------------------------------------------------------------------------- */
+/* --- the request ------------------------------------------------------------------------------------------------- */
 
 static void take_all(struct taking *k)
 {

@@ -86,7 +86,7 @@ struct ledger_step ledger_choose_version(struct ledger *l, const struct writebac
     if (!exact && ledger_may_finalize(l, t))
         return as_it_is;
     if (ledger_has_only_header(l, t, e))
-        return (struct ledger_step){0};
+        return (struct ledger_step){};
     const bool exists =
         exact ? s.version_ns != LEDGER_NEVER_FINALIZED : !(i->ledger_flags & LEDGER_AWAITS_FINALIZATION);
     const bool intact = exists && (exact ? e->row.overwrites == i->overwrites + 1 : writeback_version_is_intact(i));
@@ -102,7 +102,7 @@ struct ledger_step ledger_choose_version(struct ledger *l, const struct writebac
     const bool is_half = i->ledger_flags & LEDGER_NEW && !writeback_is_log(l->u, i);
     const bool finalizes = !exact && !is_half && ledger_is_awaited(l, e) && ledger_has_living_writer(l, i) &&
                            writeback_has_writers(l->u, i) && !writeback_is_rewritten(t);
-    return finalizes ? as_it_is : (struct ledger_step){0};
+    return finalizes ? as_it_is : (struct ledger_step){};
 }
 
 static bool path_seems_temporary(struct text key)

@@ -41,7 +41,7 @@
  * to the file's old key. */
 #define MARKERS_MAX 16u
 
-/* --- ranks ---------------------------------------------------------------------------------------------------------- */
+/* --- ranks ------------------------------------------------------------------------------------------------------- */
 
 static int inner_order(const struct ledger_entry *e)
 {
@@ -66,7 +66,7 @@ bool ledger_ranks_lower(const struct ledger_entry *a, const struct ledger_entry 
     return a->id.number < b->id.number;
 }
 
-/* --- searches ------------------------------------------------------------------------------------------------------- */
+/* --- searches ---------------------------------------------------------------------------------------------------- */
 
 static bool is_lower(struct ledger *l, const struct ledger_entry *e, struct ledger_ref id, struct ledger_entry *ret)
 {
@@ -164,7 +164,7 @@ bool ledger_has_marker(struct ledger *l, struct text key, uint32_t generation)
     return ledger_next_covering(l, &(struct ledger_covering){key, KIND_MARKER, generation}, &marker);
 }
 
-/* --- writes --------------------------------------------------------------------------------------------------------- */
+/* --- writes ------------------------------------------------------------------------------------------------------ */
 
 /* Must the write wait for an earlier write at a conflicting key, as the file `a` conflicts with the directory `a` (rule
  * W1)? */
@@ -210,7 +210,7 @@ static bool waits_for_guard(struct ledger *l, const struct ledger_entry *e, stru
  * that are not queued yet. So a marker waits for it, and so does a small file that has moved with its directory. */
 static bool waits_for_data(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
 {
-    const struct ledger_path here = ledger_entry_path(&e->row, e->row.kind), all = {0};
+    const struct ledger_path here = ledger_entry_path(&e->row, e->row.kind), all = {};
     if (e->row.kind == KIND_MARKER)
         return ledger_find_below(l, e, KINDS_WRITE | KINDS_ARRIVAL, here, ret);
     const bool is_small = e->row.kind == KIND_SMALL || (ledger_is_log(e) && e->row.size < WRITEBACK_LARGE_BYTES);
@@ -220,7 +220,7 @@ static bool waits_for_data(struct ledger *l, const struct ledger_entry *e, struc
            (e->row.flags & ENTRY_CARRIED && ledger_find_below(l, e, KIND(ARRIVAL), here, ret));
 }
 
-/* --- deletions ------------------------------------------------------------------------------------------------------ */
+/* --- deletions --------------------------------------------------------------------------------------------------- */
 
 #define KINDS_STALLED (KIND(SPARSE) | KIND(ARRIVAL_STALLED))
 
@@ -281,7 +281,7 @@ static bool deletion_waits(struct ledger *l, const struct ledger_entry *e, const
                            struct ledger_entry *ret)
 {
     const bool clashes = e->row.flags & ENTRY_CLASHES;
-    if (!clashes && ledger_find_below(l, e, kinds_before_deletions(), (struct ledger_path){0}, ret))
+    if (!clashes && ledger_find_below(l, e, kinds_before_deletions(), (struct ledger_path){}, ret))
         return true;
     if (e->row.kind == KIND_RMDIR && waits_for_contents(l, e, ret))
         return true;
@@ -291,7 +291,7 @@ static bool deletion_waits(struct ledger *l, const struct ledger_entry *e, const
            (waits_for_stalled(l, e, ret) || waits_for_new_name(l, e, k->row.has_object ? k->row.inode : 0, ret));
 }
 
-/* --- all entries ---------------------------------------------------------------------------------------------------- */
+/* --- all entries ------------------------------------------------------------------------------------------------- */
 
 /* Does the entry wait for a rename above or below its key (W2)? */
 static bool waits_for_rename(struct ledger *l, const struct ledger_entry *e, struct ledger_entry *ret)
@@ -328,7 +328,7 @@ uint64_t ledger_quiet_at(const struct ledger *l)
     return ledger_is_called_in(l) ? 0 : l->u->now_ns + CALLING_NS;
 }
 
-/* --- moves ---------------------------------------------------------------------------------------------------------- */
+/* --- moves ------------------------------------------------------------------------------------------------------- */
 
 /* May a marker in the range refer to the file's old key? It may if the store has the marker, or will get it before the
  * move. */

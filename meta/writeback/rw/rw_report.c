@@ -13,7 +13,7 @@ static void object_written(struct writeback_item *t, struct rec_writeback_object
     writeback_object_written(t, object);
     i->writeback_flags &= ~(uint32_t)MARK_CONFLICT_REPORTED;
     if (t->row.source_key.n)
-        writeback_clean_put(t, (struct wire_list){0});
+        writeback_clean_put(t, (struct wire_list){});
     if (t->row.step == WRITEBACK_UPLOAD && t->row.stamp != writeback_stamp(i) && !t->row.obsolete_key.n &&
         text_equal(t->row.key, t->wanted)) {
         i->writeback_since_ns = t->row.begun_ns; /* all older changes have arrived */

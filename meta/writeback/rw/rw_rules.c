@@ -96,7 +96,7 @@ static int plan_removed(struct writeback_item *t, struct rw_plan *p)
      * inode can leave the queue, since its purge queues it again. */
     if (t->inode.base_bytes && writeback_handles_unknown(t))
         return plan_wait(t, p, writeback_is_staged(t) ? RW_KEEP : RW_WAIT);
-    int r = read_next_file(t, &(struct meta_inode){0});
+    int r = read_next_file(t, &(struct meta_inode){});
     return r < 0 ? r : r ? plan_action(p, RW_WAIT) : plan_deletion(t, p, t->at.key);
 }
 
@@ -260,7 +260,7 @@ static int plan_unfinished(struct writeback_item *t, struct rw_plan *p)
 static int plan_withdrawal(struct writeback_item *t, struct rw_plan *p)
 {
     struct meta_inode partner;
-    struct meta_writeback_row row = {0};
+    struct meta_writeback_row row = {};
     int r = t->row.intent == INTENT_YIELD && t->row.partner ? read_inode(t->u, t->row.partner, &partner) : -ENOENT;
     if (r == 0 && partner.writeback_flags & MARK_INTENT)
         r = writeback_row_read(t->u, &partner, &row);
@@ -298,7 +298,7 @@ static int plan_first_parts(struct writeback_item *t, struct rw_plan *p)
     int r = writeback_early_may_begin(t);
     if (r <= 0)
         return r;
-    r = writeback_keyspace_read(t->u, t->inode.attachment, KEYSPACE_BLOCKER, (struct writeback_place){0},
+    r = writeback_keyspace_read(t->u, t->inode.attachment, KEYSPACE_BLOCKER, (struct writeback_place){},
                                 EARLY_BLOCKERS_MAX, blockers);
     if (r >= 0 && r < EARLY_BLOCKERS_MAX && (r = plan_next(t, true, &closed)) == 0 && uploads_file(t, &closed))
         *p = closed;
@@ -317,7 +317,7 @@ static int plan_further_parts(struct writeback_item *t, bool has_slot, struct rw
         p->action = RW_REPEAT;
         p->adopts = true;
     } else if (p->action != RW_WAIT || !writeback_early_only_grows(t)) {
-        *p = (struct rw_plan){0};
+        *p = (struct rw_plan){};
         return plan_unfinished(t, p);
     } else if (has_slot && writeback_early_has_grown(t)) {
         *p = (struct rw_plan){RW_REPEAT, WRITEBACK_UPLOAD, t->row.key, .early = true};
@@ -353,7 +353,7 @@ int rw_decide(struct writeback_item *t, const struct writeback_offer *o, struct 
     const bool has_slot = writeback_offer_takes_early(o);
     const bool is_fenced = t->u->now_ns < row->late_until_ns;
     const bool grows = writeback_is_early(row) && !row->running && !row->error && !writeback_early_is_wasted(t);
-    *ret = (struct rw_plan){0};
+    *ret = (struct rw_plan){};
     int r = !row->step            ? plan_next(t, false, ret)
             : grows && !is_fenced ? plan_further_parts(t, has_slot, ret)
                                   : plan_unfinished(t, ret);

@@ -85,7 +85,7 @@ static int step_describe(struct visit *k, bool again)
     task.condition = (uint8_t)step_condition(t);
     task.flags |= is_carried(t) ? WRITEBACK_CARRIED : 0;
     if (task.condition == KEY_ABSENT || task.condition == KEY_NOT_FOUND)
-        task.expect = (struct rec_writeback_object){0};
+        task.expect = (struct rec_writeback_object){};
     const struct writeback_version version = {.size = t->inode.size, .may_move = may_move(t)};
     return writeback_offer_append(&k->pass->offer, t, &task, &version);
 }

@@ -40,7 +40,7 @@ static int each_extent(struct writeback_item *t, struct buf *out,
     return r == -ENODATA ? n : r;
 }
 
-/* --- tasks ---------------------------------------------------------------------------------------------------------- */
+/* --- tasks ------------------------------------------------------------------------------------------------------- */
 
 static int set_written(const struct writeback_item *t, uint32_t block, const struct meta_extent *e, struct buf *bits)
 {
@@ -130,7 +130,7 @@ static int read_original(const struct writeback_item *t, const struct rec_writeb
  * only the access rights. */
 static int read_replaced(struct writeback_item *t, struct rec_writeback_task *task, struct writeback_item *predecessor)
 {
-    struct rec_writeback_object original = {0};
+    struct rec_writeback_object original = {};
     int r = read_original(t, task, predecessor, &original);
     if (r < 0 || !original.key.n)
         return r;
@@ -138,7 +138,7 @@ static int read_replaced(struct writeback_item *t, struct rec_writeback_task *ta
     task->flags &= ~(uint32_t)WRITEBACK_MAY_MOVE;
     if (task->record.n)
         return 0;
-    struct text record = {0};
+    struct text record = {};
     r = origin_record_read(t->u, &t->inode, &record);
     task->changed = WRITEBACK_SET_ALL | (record.n ? WRITEBACK_REMOVED_XATTR : 0);
     return r;
@@ -171,7 +171,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
                           const struct writeback_version *version, struct buf *list)
 {
     const struct meta_inode *i = &t->inode;
-    struct buf xattrs cleanup(buf_fini) = {0}, written cleanup(buf_fini) = {0}, headers cleanup(buf_fini) = {0};
+    struct buf xattrs cleanup(buf_fini) = {}, written cleanup(buf_fini) = {}, headers cleanup(buf_fini) = {};
     struct writeback_item predecessor;
     char content[INLINE_MAX];
     bool writes = task->step != WRITEBACK_DELETE && !(task->flags & WRITEBACK_CHECK);
@@ -211,7 +211,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     return r < 0 ? r : rec_writeback_task_append(list, task) ?: left_out;
 }
 
-/* --- from written to clean ------------------------------------------------------------------------------------------ */
+/* --- from written to clean --------------------------------------------------------------------------------------- */
 
 /*
  * Returns -EBUSY if a session that has not reported to this leader may write the block. Writes to removed workers are

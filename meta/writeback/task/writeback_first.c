@@ -53,7 +53,7 @@ struct change {
     char key_bytes[META_UFS_AT_MAX];
 };
 
-/* --- reading --------------------------------------------------------------------------------------------------------- */
+/* --- reading ----------------------------------------------------------------------------------------------------- */
 
 static bool has_intent(const struct writeback_item *t)
 {
@@ -147,7 +147,7 @@ static bool has_begun(const struct change *c)
     return has_intent(t) && t->row.wish == c->wish && !t->row.refused;
 }
 
-/* --- putting -------------------------------------------------------------------------------------------------------- */
+/* --- putting ----------------------------------------------------------------------------------------------------- */
 
 /*
  * Maps the store's error to the one that the program gets. Most errors become CV_UFS_FAILED. The store's ENOENT or
@@ -367,7 +367,7 @@ static int change_names(struct change *c, struct meta_inode *coming, struct meta
     return 0;
 }
 
-/* --- the operations ------------------------------------------------------------------------------------------------- */
+/* --- the operations ---------------------------------------------------------------------------------------------- */
 
 int writeback_first_remove(struct run *u, struct meta_inode *i, enum key_condition condition)
 {

@@ -145,7 +145,7 @@ bool writeback_has_open_needs(const struct run *u)
     return false;
 }
 
-/* --- steps that never reached the worker ---------------------------------------------------------------------------- */
+/* --- steps that never reached the worker ------------------------------------------------------------------------- */
 
 static int release_if_lost(struct writeback_item *t, struct run *u, uint64_t inode, bool put)
 {

@@ -21,7 +21,7 @@ void writeback_step_end(struct writeback_item *t)
 void writeback_obsolete_gone(struct writeback_item *t)
 {
     writeback_unclaim(t->u, &t->inode, t->row.obsolete_key);
-    writeback_item_set_obsolete(t, (struct rec_writeback_object){0});
+    writeback_item_set_obsolete(t, (struct rec_writeback_object){});
     t->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CONFLICT_REPORTED);
 }
 
@@ -147,7 +147,7 @@ int writeback_outcome_put(struct writeback_item *t, writeback_outcome_fn *ended)
 {
     struct run *u = t->u;
     const struct msg_writeback_report *msg = &u->q->message.writeback_report;
-    struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {0};
+    struct writeback_xattr_change xattrs cleanup(writeback_xattr_change_fini) = {};
     int r = counts_as_done(t, msg) ? writeback_xattr_saved_read(t, &xattrs) : 0;
     if (r < 0)
         return r;

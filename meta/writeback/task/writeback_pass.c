@@ -87,7 +87,7 @@ void writeback_put_blocked(struct writeback_item *t, uint32_t error)
 
 int writeback_pass_finish(struct writeback_pass *p, struct writeback_item *t, bool leaves)
 {
-    struct buf blocks cleanup(buf_fini) = {0};
+    struct buf blocks cleanup(buf_fini) = {};
     /* Leave a large file to the worker that has its first block, as long as that worker polls. The notified worker
      * keeps the blocks as cached data. */
     int r = t->inode.nlink && !p->is_sweep ? writeback_offer_is_anothers(&p->offer, t) : 0;

@@ -38,7 +38,7 @@ static int read_others(struct run *u, uint64_t inode, struct writeback_backlog *
         if (!writeback_is_on(u, attachment))
             continue;
         const struct meta_writeback_counters counters = writeback_counters(u, attachment);
-        struct writeback_backlog b = {0};
+        struct writeback_backlog b = {};
         int r = writeback_paused(u, &counters) ? 0 : writeback_backlog_read(u, attachment, inode, &b);
         if (r < 0)
             return r;
@@ -110,7 +110,7 @@ static int make_clean(struct writeback_item *t, struct wire_list blocks)
 static int spill(struct run *u, uint64_t inode, bool idle)
 {
     struct writeback_item t;
-    struct buf blocks cleanup(buf_fini) = {0};
+    struct buf blocks cleanup(buf_fini) = {};
     int r = writeback_item_read_any(&t, u, inode);
     if (r < 0 || (t.row.error && t.row.error != CV_WRITE_FAILED) || t.row.intent)
         return r;
@@ -210,8 +210,8 @@ static int spill_staged(struct run *u, struct staged *s)
         struct writeback_place files[STAGED_SEEN_MAX];
         if (!writeback_is_on(u, attachment) || writeback_is_paused(u, attachment))
             continue;
-        int count = writeback_keyspace_read(u, attachment, KEYSPACE_STAGED, (struct writeback_place){0},
-                                            STAGED_SEEN_MAX, files);
+        int count =
+            writeback_keyspace_read(u, attachment, KEYSPACE_STAGED, (struct writeback_place){}, STAGED_SEEN_MAX, files);
         failure = failure ?: min(count, 0);
         for (int k = 0; k < count && s->spilling < STAGED_SPILLS_MAX; k++) {
             int r = spill_staged_file(u, attachment, files[k], s);
@@ -229,7 +229,7 @@ static int spill_staged(struct run *u, struct staged *s)
 int op_writeback_room(struct run *u)
 {
     const struct msg_writeback_room *msg = &u->q->message.writeback_room;
-    struct writeback_backlog others = {0};
+    struct writeback_backlog others = {};
     struct meta_inode i;
     int r = read_target(u, msg->inode, &i);
     if (r == 0 && !u->dry && writeback_is_on(u, i.attachment))

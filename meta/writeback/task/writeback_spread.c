@@ -29,7 +29,7 @@ static int read_page(struct run *u, uint32_t attachment, struct page *p)
     struct scan s;
     uint8_t key[META_KEY_MAX];
     struct text k, value;
-    struct meta_dentry d = {0};
+    struct meta_dentry d = {};
     uint32_t most = (uint32_t)min(bound(writeback_page), (uint64_t)PAGE_MAX);
     int r = writeback_value_read(u, attachment, KEYSPACE_MOVE, (struct writeback_place){0, p->dir.id}, &value);
     if (r < 0 || !value.n || value.n > sizeof(p->cursor))
@@ -149,7 +149,7 @@ int writeback_spread_page(struct run *u, uint32_t attachment, uint64_t directory
 int writeback_spread(struct run *u, uint32_t attachment)
 {
     struct writeback_place places[DIRECTORIES_MAX];
-    int n = writeback_keyspace_read(u, attachment, KEYSPACE_MOVE, (struct writeback_place){0}, DIRECTORIES_MAX, places),
+    int n = writeback_keyspace_read(u, attachment, KEYSPACE_MOVE, (struct writeback_place){}, DIRECTORIES_MAX, places),
         r = min(n, 0);
     for (int k = 0; k < n && r == 0; k++) {
         r = writeback_spread_page(u, attachment, places[k].b);

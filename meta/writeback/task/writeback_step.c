@@ -85,7 +85,7 @@ void writeback_block(struct writeback_item *t, uint32_t error)
     t->row.message = text_of(message);
 }
 
-/* --- reports -------------------------------------------------------------------------------------------------------- */
+/* --- reports ----------------------------------------------------------------------------------------------------- */
 
 void writeback_report_progress(struct writeback_item *t, struct meta_writeback_counters *counters)
 {

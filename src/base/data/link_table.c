@@ -17,7 +17,7 @@ int link_table_init(struct link_table *t)
 void link_table_fini(struct link_table *t)
 {
     free(t->buckets);
-    *t = (struct link_table){0};
+    *t = (struct link_table){};
 }
 
 static struct link **bucket(const struct link_table *t, uint64_t key)

@@ -62,7 +62,7 @@ void pool_fini(struct pool *p)
         next = *(void **)slab;
         free(slab);
     }
-    *p = (struct pool){0};
+    *p = (struct pool){};
 }
 
 static void *slab_alloc(struct pool *p)

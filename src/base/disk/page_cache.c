@@ -32,7 +32,7 @@ void page_cache_query_under_filter(void)
 static bool acts_as_any_owner(void)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {};
     return syscall(SYS_capget, &header, sets) == 0 && sets[0].effective & 1u << CAP_FOWNER;
 }
 

@@ -21,7 +21,7 @@ static const uint8_t shares[][DESCRIPTORS_USES] = {
     [DESCRIPTORS_OF_GATEWAY] = {0,     12,     0,        0,     20,      55},
     [DESCRIPTORS_OF_WORKER]  = {25,    3,      13,       6,     12,      29},
     [DESCRIPTORS_OF_MASTER]  = {0,     0,      8,        4,     0,       75},
-    [DESCRIPTORS_OF_JOURNAL] = {0},
+    [DESCRIPTORS_OF_JOURNAL] = {},
     /* clang-format on */
 };
 

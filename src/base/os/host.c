@@ -66,7 +66,7 @@ uint64_t host_repair_rate(struct host h, uint64_t capacity)
 /* Returns the number at this position in a file, or 0 if there is none or it is "max" or -1. */
 static uint64_t number_in(const char *dir, const char *name, unsigned position)
 {
-    struct buf path cleanup(buf_fini) = {0}, text cleanup(buf_fini) = {0};
+    struct buf path cleanup(buf_fini) = {}, text cleanup(buf_fini) = {};
     if (buf_printf(&path, "%s/%s%c", dir, name, 0) < 0 || file_read_whole((const char *)path.p, 4096, &text) < 0)
         return 0;
     char *at = (char *)text.p;
@@ -101,7 +101,7 @@ static void apply_hierarchy(const char *root, const char *controllers, char *gro
 
 void host_apply_cgroups(const char *root, struct host *h)
 {
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     char path[PATH_MAX];
     snprintf(path, sizeof(path), "%s/proc/self/cgroup", root);
     if (file_read_whole(path, MIB, &text) < 0)

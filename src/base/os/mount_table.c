@@ -32,7 +32,7 @@ static char *unescape(char *s)
 static bool parse(char *line, struct host_mount *m)
 {
     char *tail = strstr(line, " - ");
-    char *save, *field[6] = {0}, *behind[3] = {0};
+    char *save, *field[6] = {}, *behind[3] = {};
     if (!tail)
         return false;
     *tail = '\0';

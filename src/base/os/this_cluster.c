@@ -30,7 +30,7 @@ struct uuid this_cluster(void)
 static bool is_in_own_mount(const char *directory)
 {
     struct statfs fs;
-    struct uuid id = {0};
+    struct uuid id = {};
     if (statfs(directory, &fs) < 0 || fs.f_type != FUSE_MAGIC)
         return false;
     int fd cleanup(closep) = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);

@@ -77,7 +77,7 @@ static struct format binary_format(const uint8_t *p, size_t n)
         return (struct format){"a Java key store", "keytool -importkeystore -srckeystore",
                                "-destkeystore new.p12 && openssl pkcs12 -nodes -in new.p12 -out new.pem"};
     if (n < 16 || p[0] != DER_SEQUENCE || p[1] > 0x84)
-        return (struct format){0};
+        return (struct format){};
     const uint8_t *first = p + 2 + (p[1] & 0x80 ? p[1] & 0x7f : 0); /* the first member of the DER sequence */
     if (begins(first, 3, TEXT("\x02\x01\x03")))
         return (struct format){"PKCS #12", "openssl pkcs12 -nodes -in", "-out new.pem"};
@@ -87,7 +87,7 @@ static struct format binary_format(const uint8_t *p, size_t n)
         return (struct format){"a private key in DER", "openssl pkey -inform DER -in", "-out new.pem"};
     if (first[0] == DER_SEQUENCE && first[1] & 0x80)
         return (struct format){"a certificate in DER", "openssl x509 -inform DER -in", "-out new.pem"};
-    return (struct format){0};
+    return (struct format){};
 }
 
 static bool has(const struct buf *b, const char *words)
@@ -109,7 +109,7 @@ static struct format text_format(const struct buf *b, enum armor_kind kind)
         return (struct format){"DER in Base64", "base64 -di",
                                kind == ARMOR_CERTIFICATE ? "| openssl x509 -inform DER -out new.pem"
                                                          : "| openssl pkey -inform DER -out new.pem"};
-    return (struct format){0};
+    return (struct format){};
 }
 
 int armor_read_pem(const char *path, enum armor_kind kind, struct buf *ret, char why[ARMOR_WHY_SIZE])

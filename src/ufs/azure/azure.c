@@ -56,10 +56,10 @@ static const struct bucket_code codes[] = {
     /* Azure cannot read the source of a copy, for example behind a firewall. We then upload the bytes instead. */
     {"CannotVerifyCopySource", -EOPNOTSUPP},
     {"APINotImplemented", -EOPNOTSUPP}, /* from the emulator Azurite */
-    {0},
+    {},
 };
 
-static const struct bucket_name tiers[] = {{"STANDARD", "Hot"}, {"STANDARD_IA", "Cool"}, {"GLACIER_IR", "Cold"}, {0}};
+static const struct bucket_name tiers[] = {{"STANDARD", "Hot"}, {"STANDARD_IA", "Cool"}, {"GLACIER_IR", "Cold"}, {}};
 
 static const char *permission(const struct bucket_job *j)
 {
@@ -186,7 +186,7 @@ static int take_host(struct ufs *u, const char *host, struct buf *endpoint, char
 
 static int take_place(struct ufs *u, struct bucket *b, char *message, size_t size)
 {
-    struct buf endpoint cleanup(buf_fini) = {0};
+    struct buf endpoint cleanup(buf_fini) = {};
     char *host = b->name;
     strsep(&host, "@");
     const size_t n = strspn(b->name, "abcdefghijklmnopqrstuvwxyz0123456789-$");

@@ -76,7 +76,7 @@ static void print_query(const char *query, struct buf *text)
 static void sign(struct bucket_job *j, const char *path, const char *query)
 {
     const char *account = bucket_of(j)->keys.now.access_key;
-    struct buf text cleanup(ufs_wipe) = {0};
+    struct buf text cleanup(ufs_wipe) = {};
     char signature[SIGNATURE_BYTES];
     ufs_print(&text, "%s\n", j->http.method);
     print_headers(j, &text);
@@ -98,9 +98,9 @@ static void print_source_sas(const struct bucket_write *x, struct buf *url)
 {
     const struct azure *a = azure_of(x->job);
     const time_t end = keys_now_s() + SOURCE_LIFE_S;
-    struct buf text cleanup(buf_fini) = {0};
+    struct buf text cleanup(buf_fini) = {};
     char expiry[32], signature[SIGNATURE_BYTES];
-    strftime(expiry, sizeof(expiry), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&end, &(struct tm){0}));
+    strftime(expiry, sizeof(expiry), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&end, &(struct tm){}));
     ufs_print(&text, "r\n\n%s\n/blob/%s/%s/%s\n\n\n\n" VERSION "\nb\n\n\n\n\n\n\n", expiry,
               a->bucket.keys.now.access_key, x->from_bucket, x->from_key);
     sign_text(a, &text, signature);
@@ -115,7 +115,7 @@ static int add_source(const struct bucket_write *x)
 {
     struct bucket_job *j = x->job;
     const struct keyring *keys = &bucket_of(j)->keys;
-    struct buf url cleanup(ufs_wipe) = {0};
+    struct buf url cleanup(ufs_wipe) = {};
     ufs_print(&url, "%s", bucket_of(j)->place.base);
     print_path(j, x->from_bucket, x->from_key, &url);
     if (keys->source)
@@ -142,7 +142,7 @@ int azure_build(struct bucket_job *j)
 {
     const struct keyring *keys = &bucket_of(j)->keys;
     const time_t now = keys_now_s();
-    struct buf path cleanup(buf_fini) = {0}, listing cleanup(buf_fini) = {0};
+    struct buf path cleanup(buf_fini) = {}, listing cleanup(buf_fini) = {};
     char date[40];
     print_path(j, bucket_request_bucket(j), bucket_request_key(j), &path);
     if (bucket_is_listing(j))
@@ -152,7 +152,7 @@ int azure_build(struct bucket_job *j)
     print_base(j, query);
     ufs_print(&j->url, "%s%s%s", ufs_string(&path), *query ? "?" : "", query);
     bucket_request_headers(j, "x-ms-range");
-    strftime(date, sizeof(date), "%a, %d %b %Y %H:%M:%S GMT", gmtime_r(&now, &(struct tm){0}));
+    strftime(date, sizeof(date), "%a, %d %b %Y %H:%M:%S GMT", gmtime_r(&now, &(struct tm){}));
     bucket_headers_add(&j->headers, "x-ms-date: %s", date);
     bucket_headers_add(&j->headers, "x-ms-version: " VERSION);
     int r = j->call && j->call->copies ? add_source(bucket_write_of(j)) : 0;

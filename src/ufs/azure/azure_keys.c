@@ -24,7 +24,7 @@ struct principal {
 
 static int assert_by_certificate(struct keys_fetch *f, const struct principal *p, const char *url, struct buf *ret)
 {
-    struct buf pem cleanup(ufs_wipe) = {0}, thumbprint cleanup(buf_fini) = {0};
+    struct buf pem cleanup(ufs_wipe) = {}, thumbprint cleanup(buf_fini) = {};
     unsigned char digest[EVP_MAX_MD_SIZE];
     unsigned n = 0;
     char id[17];
@@ -50,7 +50,7 @@ static int assert_by_certificate(struct keys_fetch *f, const struct principal *p
 
 static int sign_in(struct keys_fetch *f, const struct principal *p, struct ufs_keys *ret)
 {
-    struct buf url cleanup(buf_fini) = {0}, form cleanup(ufs_wipe) = {0}, assertion cleanup(ufs_wipe) = {0};
+    struct buf url cleanup(buf_fini) = {}, form cleanup(ufs_wipe) = {}, assertion cleanup(ufs_wipe) = {};
     keys_print_base(&url, "https://", *p->authority ? p->authority : AUTHORITY);
     ufs_print(&url, "/");
     ufs_print_encoded(&url, p->tenant, false);
@@ -113,7 +113,7 @@ static int fetch_by_environment(struct keys_fetch *f, struct ufs_keys *ret)
 static int fetch_managed_identity(struct keys_fetch *f, struct ufs_keys *ret)
 {
     const char *service = keys_environment("IDENTITY_ENDPOINT"), *secret = keys_environment("IDENTITY_HEADER");
-    struct buf url cleanup(buf_fini) = {0}, header cleanup(ufs_wipe) = {0};
+    struct buf url cleanup(buf_fini) = {}, header cleanup(ufs_wipe) = {};
     if (*service && *secret && !*ufs_param(f->u, "metadata_endpoint")) {
         ufs_print(&url, "%s?api-version=2019-08-01", service);
         ufs_print(&header, "x-identity-header: %s", secret);
@@ -160,7 +160,7 @@ static bool split_settings(char *text, const char *values[SETTINGS])
 int azure_take_connection_string(struct ufs *u, char *message, size_t size)
 {
     const char *values[SETTINGS] = {"", "", "", "", "https", "core.windows.net"}, *account = ufs_param(u, "account");
-    struct buf text cleanup(ufs_wipe) = {0}, endpoint cleanup(buf_fini) = {0};
+    struct buf text cleanup(ufs_wipe) = {}, endpoint cleanup(buf_fini) = {};
     ufs_print(&text, "%s", ufs_param(u, "connection_string"));
     if (!text.n)
         return 0;

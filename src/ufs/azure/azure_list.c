@@ -18,7 +18,7 @@ void azure_list_query(const struct bucket_job *j, struct buf *query)
     ufs_print(query, "&maxresults=%u", bucket_page_keys(j));
     ufs_print_field(query, "prefix", j->key);
     ufs_print_field(query, "restype", "container");
-    struct buf start cleanup(buf_fini) = {0};
+    struct buf start cleanup(buf_fini) = {};
     /* When resuming after the key "a/", start at "a". Azure may store that directory as the folder "a", and "a.txt"
      * sorts between the two. */
     if (j->after && !j->token)
@@ -28,7 +28,7 @@ void azure_list_query(const struct bucket_job *j, struct buf *query)
 
 uint64_t azure_time_ns(const char *date)
 {
-    struct tm tm = {0};
+    struct tm tm = {};
     return strptime(date, "%a, %d %b %Y %H:%M:%S", &tm) ? (uint64_t)max(timegm(&tm), (time_t)0) * NS_PER_S : 0;
 }
 
@@ -89,8 +89,8 @@ static int take_entry(struct reader *rd, bool prefix)
     if (r == 0 && rd->entry.type == UFS_FILE)
         bucket_page_describe(rd->page, &rd->metadata);
     bucket_headers_clear(&rd->metadata);
-    rd->entry = (struct ufs_entry){0};
-    rd->growth = (struct bucket_growth){0};
+    rd->entry = (struct ufs_entry){};
+    rd->growth = (struct bucket_growth){};
     rd->name.n = 0;
     rd->folder = false;
     return r;

@@ -32,7 +32,7 @@ void azure_rights_record(struct bucket_write *x)
 void azure_rights_recall(struct bucket_write *x)
 {
     const struct bucket_headers *seen = &x->job->seen;
-    struct buf record cleanup(buf_fini) = {0};
+    struct buf record cleanup(buf_fini) = {};
     bucket_headers_clear(&x->description);
     for (const char *line = NULL; (line = bucket_headers_next(seen, line));)
         if (!azure_is_of_access(line))

@@ -61,7 +61,7 @@ static bool add_entry(struct bucket_headers *h, const char *entry)
 
 static bool add_tags(struct bucket_write *x, const char *tags)
 {
-    struct buf plain cleanup(buf_fini) = {0};
+    struct buf plain cleanup(buf_fini) = {};
     ufs_print(&plain, "%s", tags);
     plain.p[plain.n = url_decode((char *)plain.p, plain.n)] = '\0';
     if (azure_of(x->job)->refuses_tags || strstr(tags, "%26") ||

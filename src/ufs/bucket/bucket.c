@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "ufs/bucket/bucket_job.h"
 
-/* ---- starting ------------------------------------------------------------------------------------------------------------------ */
+/* ---- starting --------------------------------------------------------------------------------------------------- */
 
 void bucket_check(struct ufs *u, struct ufs_op *op)
 {
@@ -43,7 +43,7 @@ void bucket_stat(struct ufs *u, struct ufs_op *op, struct text key)
 
 static char *whole_key(const struct ufs *u, struct text key)
 {
-    struct buf whole = {0};
+    struct buf whole = {};
     if (key.n)
         ufs_print(&whole, "%s" TEXT_FMT, u->prefix, TEXT_ARG(key));
     return (char *)whole.p;

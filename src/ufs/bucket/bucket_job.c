@@ -277,7 +277,7 @@ static void forget_response(struct bucket_job *j)
     bucket_headers_clear(&j->seen);
     j->response.n = 0;
     j->code[0] = j->said[0] = j->generation[0] = '\0';
-    j->growth = (struct bucket_growth){0};
+    j->growth = (struct bucket_growth){};
     j->timed = j->is_folder = j->range_seen = j->misfit = j->lacks_result = false;
 }
 
@@ -348,7 +348,7 @@ struct ufs_entry bucket_job_entry(const struct bucket_job *j, int64_t size)
 static void take_texts(struct bucket_job *j)
 {
     struct ufs_op *op = j->op;
-    struct buf texts = {0};
+    struct buf texts = {};
     if (op->attributes)
         bucket_meta_read_xattrs(&j->seen, &texts);
     const uint32_t xattrs_n = (uint32_t)texts.n;
@@ -534,7 +534,7 @@ static void on_response(struct ufs_http_request *q)
         return bucket_job_end(j, -ECANCELED);
     if (j->dialect->on_response(j))
         return;
-    q->text = (struct buf){0};
+    q->text = (struct buf){};
     use_generation_as_etag(j);
     check_has_result(j);
     /* Check again whether the outcome is in doubt, since the body may have turned a "200 OK" into a failure. */

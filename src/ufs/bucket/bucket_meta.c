@@ -296,7 +296,7 @@ static bool has_space(const struct new_metadata *d, const char *name, size_t val
 static bool add_xattr(struct new_metadata *d, const struct ufs_xattr *x, bool inherited)
 {
     unsigned char value[2 * XATTR_READ_BYTES];
-    struct buf pair cleanup(buf_fini) = {0};
+    struct buf pair cleanup(buf_fini) = {};
     size_t before = d->xattrs.n;
     int r = x->value.n > XATTR_READ_BYTES ? -E2BIG : buf_printf(&pair, "%s\"", before ? "," : "");
     for (uint32_t i = 0; r == 0 && i < x->name.n; i++) {

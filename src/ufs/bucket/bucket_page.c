@@ -24,7 +24,7 @@ void bucket_page_fini(struct bucket_page *p)
     free(p->entries);
     buf_fini(&p->token);
     buf_fini(&p->marker);
-    *p = (struct bucket_page){0};
+    *p = (struct bucket_page){};
 }
 
 int bucket_page_add(struct bucket_page *p, const char *key, const struct ufs_entry *entry)
@@ -65,8 +65,8 @@ static int by_key(const void *a, const void *b)
 
 void bucket_page_sort(struct bucket_page *p)
 {
-    const struct bucket_page_entry *previous[2] = {0};
-    size_t runs[2] = {0};
+    const struct bucket_page_entry *previous[2] = {};
+    size_t runs[2] = {};
     for (size_t i = 0; i < p->count; i++) {
         struct bucket_page_entry *e = &p->entries[i];
         const bool kind = e->entry.type == UFS_DIRECTORY, back = previous[kind] && by_key(previous[kind], e) > 0;

@@ -236,7 +236,7 @@ int bucket_take_page(struct bucket_job *j)
     const struct bucket_page *page = &j->page;
     const struct bucket_page_entry *entries = page->entries;
     const size_t count = page->count;
-    const struct text last = count ? entries[count - 1].entry.key : (struct text){0};
+    const struct text last = count ? entries[count - 1].entry.key : (struct text){};
     j->old_token = false;
     if (page->error < 0) /* a HEAD has failed, and has set the message */
         return page->error;

@@ -17,7 +17,7 @@ void bucket_place_fini(struct bucket_place *p)
     free(p->base);
     free(p->host);
     free(p->path);
-    *p = (struct bucket_place){0};
+    *p = (struct bucket_place){};
 }
 
 /* The partitions of AWS. The first row that matches a region counts. */

@@ -80,7 +80,7 @@ static int refuse(const struct ufs *u, const char *name, const char *expected, c
 static int check_name(const struct ufs *u, const char *parameter, const struct bucket_name *names, char *message,
                       size_t size)
 {
-    struct buf expected cleanup(buf_fini) = {0};
+    struct buf expected cleanup(buf_fini) = {};
     if (!names || !*ufs_param(u, parameter) || bucket_translate(names, ufs_param(u, parameter)))
         return 0;
     for (; names->own; names++)
@@ -102,7 +102,7 @@ int bucket_protection_check(const struct ufs *u, const struct bucket_names *name
                                        NULL};
     const char *encryption = ufs_param(u, "encryption"), *key = ufs_param(u, "encryption_key");
     const char *class = ufs_param(u, "storage_class"), *tags = ufs_param(u, "tags");
-    struct buf encoded cleanup(buf_fini) = {0};
+    struct buf encoded cleanup(buf_fini) = {};
     if (!is_among(encryption, encryptions))
         return refuse(u, "encryption", "AES256, aws:kms, aws:kms:dsse or none", message, size);
     if (*key && (!ufs_is_word(key) || is(encryption, "AES256") || is(encryption, "none")))
@@ -123,7 +123,7 @@ int bucket_protection_check(const struct ufs *u, const struct bucket_names *name
 
 bool bucket_protection_note_tags(struct bucket_headers *old, struct text document)
 {
-    struct buf tags cleanup(buf_fini) = {0};
+    struct buf tags cleanup(buf_fini) = {};
     char name[TEXT_BYTES], value[TEXT_BYTES];
     if (!xml_has(document, "<Tagging") && !xml_has(document, "<TagSet"))
         return false;
@@ -148,7 +148,7 @@ static void print_decoded(struct buf *out, const char *element, char *text)
 
 void bucket_protection_print_tags(struct buf *out, const char *element, const char *tags)
 {
-    struct buf copy cleanup(buf_fini) = {0};
+    struct buf copy cleanup(buf_fini) = {};
     ufs_print(&copy, "%s", tags);
     ufs_print(out, "<%s><TagSet>", element);
     for (char *rest, *tag = strtok_r((char *)copy.p, "&", &rest); tag; tag = strtok_r(NULL, "&", &rest)) {
@@ -206,7 +206,7 @@ bool bucket_protection_note_acl(struct bucket_headers *old, struct text document
 {
     static const char *const permissions[][2] = {
         {"READ", "read"}, {"READ_ACP", "read-acp"}, {"WRITE_ACP", "write-acp"}, {"FULL_CONTROL", "full-control"}};
-    struct buf lists[array_size(permissions)] = {0};
+    struct buf lists[array_size(permissions)] = {};
     struct text rest = document;
     char owner[TEXT_BYTES];
     unsigned others = 0;
@@ -269,7 +269,7 @@ static void write_tags(struct bucket_headers *h, const struct ufs *u, const stru
                        enum bucket_origin origin, bool copies)
 {
     const char *tags = ufs_param(u, "tags");
-    struct buf encoded cleanup(buf_fini) = {0};
+    struct buf encoded cleanup(buf_fini) = {};
     const bool stay = origin == BUCKET_SAME_PLACE || origin == BUCKET_GIVEN || !*tags;
     if (stay && copies && (origin != BUCKET_GIVEN || *bucket_headers_value(old, BUCKET_TAGS "-directive")))
         return;

@@ -585,7 +585,7 @@ static void on_previous_stat(struct bucket_job *j)
         bucket_headers_remove(&j->seen, BUCKET_MD5);
     x->key_is_checked = x->origin == BUCKET_SAME_PLACE && strcmp(x->from_key, j->key) == 0 && found_is(j, x->w->expect);
     x->inherited = j->seen;
-    j->seen = (struct bucket_headers){0};
+    j->seen = (struct bucket_headers){};
     bucket_of(j)->no_tags |= has_tags(x); /* this service's HEAD counts tags, so later writes can rely on the count */
     if (!(copies && j->dialect->copies_tags) && may_have_tags(x))
         get_document(x, j->dialect->tags_query, on_tags);
@@ -600,7 +600,7 @@ static void on_replaced_stat(struct bucket_job *j)
         return;
     if (j->http.status != 404) {
         x->replaced = j->seen;
-        j->seen = (struct bucket_headers){0};
+        j->seen = (struct bucket_headers){};
     }
     on_inherited(x);
 }

@@ -103,7 +103,7 @@ static const char *amazon_credentials(const struct search *s, const struct aws_p
 
 static void find_for_amazon(struct search *s)
 {
-    struct aws_profile p cleanup(aws_profile_fini) = {0};
+    struct aws_profile p cleanup(aws_profile_fini) = {};
     char why[1], variant[200];
     const char *variable, *named = value_of(s, "profile"), *source = value_of(s, "credentials");
     /* The error is ignored: an unreadable profile counts as empty. */

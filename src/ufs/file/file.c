@@ -65,7 +65,7 @@ static void stat_done(struct io_op *io, int result)
         if (j->xattrs.n) {
             j->op->target = (char *)j->xattrs.p;
             j->op->entry.xattrs = (struct text){j->op->target, (uint32_t)j->xattrs.n};
-            j->xattrs = (struct buf){0};
+            j->xattrs = (struct buf){};
         }
     }
     file_job_end(j, "stat", result);
@@ -100,7 +100,7 @@ static void file_check(struct ufs *u, struct ufs_op *op)
     file_job_work(j, check_work, check_done);
 }
 
-/* ---- get ------------------------------------------------------------------------------------------------------------ */
+/* ---- get -------------------------------------------------------------------------------------------------------- */
 
 static void get_next(struct file_job *j);
 
@@ -250,7 +250,7 @@ static int add_name(struct file_job *j, int dir_fd, const char *name)
 {
     struct stat st;
     struct ufs_entry e;
-    struct buf xattrs cleanup(buf_fini) = {0};
+    struct buf xattrs cleanup(buf_fini) = {};
     char *target cleanup(freep) = NULL, key[PATH_MAX + NAME_MAX];
     if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
         return errno == ENOENT ? 0 : -errno; /* the entry was deleted during the listing */

@@ -36,7 +36,7 @@ static bool limits_one_name(struct text refusal)
 static int build(struct bucket_job *j)
 {
     const struct bucket *b = bucket_of(j);
-    struct buf query cleanup(buf_fini) = {0};
+    struct buf query cleanup(buf_fini) = {};
     ufs_print(&j->url, "%s%s%s", b->place.base, b->place.path, j->kind == BUCKET_GET ? "/download" : "");
     if (j->call && j->call->path.n) {
         ufs_print(&j->url, "%s", ufs_string(&j->call->path));
@@ -86,7 +86,7 @@ static const struct bucket_code codes[] = {
     {"uploadTooLarge", -EFBIG},
     {"noSuchBucket", -CV_UFS_FAILED, 0, "check the bucket's name, or create it"},
     {"badDigest", -CV_BAD_CHECKSUM},
-    {0},
+    {},
 };
 
 /* The errors whose cause only the message shows. */
@@ -201,7 +201,7 @@ static int google_open(struct ufs *u, struct bucket *b, char *message, size_t si
 }
 
 static const struct bucket_name classes[] = {
-    {"STANDARD", "STANDARD"}, {"STANDARD_IA", "NEARLINE"}, {"GLACIER_IR", "COLDLINE"}, {"ARCHIVE", "ARCHIVE"}, {0}};
+    {"STANDARD", "STANDARD"}, {"STANDARD_IA", "NEARLINE"}, {"GLACIER_IR", "COLDLINE"}, {"ARCHIVE", "ARCHIVE"}, {}};
 
 const struct bucket_dialect google_dialect = {
     .bytes = sizeof(struct bucket),

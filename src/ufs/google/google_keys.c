@@ -19,7 +19,7 @@ static int post_form(struct keys_fetch *f, const char *url, const struct buf *fo
 
 static int of_service_account(struct keys_fetch *f, const json_t *c, const char *scope, struct ufs_keys *ret)
 {
-    struct buf jwt cleanup(ufs_wipe) = {0}, form cleanup(ufs_wipe) = {0};
+    struct buf jwt cleanup(ufs_wipe) = {}, form cleanup(ufs_wipe) = {};
     const json_int_t now = keys_now_s();
     if (keys_sign_jwt(
             json_pack("{ss ss sO*}", "alg", "RS256", "typ", "JWT", "kid", json_object_get(c, "private_key_id")),
@@ -35,7 +35,7 @@ static int of_service_account(struct keys_fetch *f, const json_t *c, const char 
 
 static int of_user(struct keys_fetch *f, const json_t *c, const char *scope, struct ufs_keys *ret)
 {
-    struct buf form cleanup(ufs_wipe) = {0};
+    struct buf form cleanup(ufs_wipe) = {};
     ufs_print_field(&form, "grant_type", "refresh_token");
     ufs_print_field(&form, "client_id", keys_member(c, "client_id"));
     ufs_print_field(&form, "client_secret", keys_member(c, "client_secret"));
@@ -47,7 +47,7 @@ static int fetch_subject(struct keys_fetch *f, const json_t *source, struct buf 
 {
     struct keys_request q = {"GET", keys_member(source, "url"),
                              .direct = !ufs_begins(keys_member(source, "url"), "https:")};
-    struct bucket_headers headers = {0};
+    struct bucket_headers headers = {};
     const char *name;
     json_t *value;
     int status = 0;
@@ -70,7 +70,7 @@ static int of_external_account(struct keys_fetch *f, const json_t *c, const char
     const json_t *source = json_object_get(c, "credential_source");
     const char *file = keys_member(source, "file"),
                *field = keys_member(json_object_get(source, "format"), "subject_token_field_name");
-    struct buf subject cleanup(ufs_wipe) = {0}, form cleanup(ufs_wipe) = {0};
+    struct buf subject cleanup(ufs_wipe) = {}, form cleanup(ufs_wipe) = {};
     if (*keys_member(source, "environment_id") || (!*file && !*keys_member(source, "url")))
         return keys_refuse(f, "credential_source must be a file or a url with a token: AWS, executables and "
                               "certificates are not supported");
@@ -97,7 +97,7 @@ static const struct type {
     {"service_account", {"client_email", "private_key"}, of_service_account, true},
     {"authorized_user", {"client_id", "client_secret", "refresh_token"}, of_user, true},
     {"external_account", {"audience", "subject_token_type", "token_url"}, of_external_account},
-    {0},
+    {},
 };
 
 /* Returns the credentials that sign in, before any impersonation. */
@@ -142,7 +142,7 @@ static int impersonate(struct keys_fetch *f, const json_t *c, const char *url, s
     json_t *wish cleanup(json_decrefp) = json_pack("{s[s] so sO*}", "scope", STORAGE_SCOPE, "lifetime", life,
                                                    "delegates", json_object_get(c, "delegates"));
     char *body cleanup(freep) = json_dumps(wish, JSON_COMPACT);
-    struct buf header cleanup(ufs_wipe) = {0};
+    struct buf header cleanup(ufs_wipe) = {};
     ufs_print(&header, "authorization: Bearer %s", keys->session_token);
     return body ? keys_fetch_token(
                       f,
@@ -184,7 +184,7 @@ static int fetch_by_file(struct keys_fetch *f, struct ufs_keys *ret)
 
 static int fetch_of_instance(struct keys_fetch *f, struct ufs_keys *ret)
 {
-    struct buf url cleanup(buf_fini) = {0};
+    struct buf url cleanup(buf_fini) = {};
     int r = keys_metadata_address(f, "GCE_METADATA_HOST", &url);
     ufs_print(&url, "/computeMetadata/v1/instance/service-accounts/default/token");
     return r < 0 ? r

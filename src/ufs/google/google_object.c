@@ -26,7 +26,7 @@ const struct bucket_name google_acls[] = {
     {"authenticated-read", "authenticatedRead"},
     {"bucket-owner-read", "bucketOwnerRead"},
     {"bucket-owner-full-control", "bucketOwnerFullControl"},
-    {0},
+    {},
 };
 
 void google_print_object(struct buf *path, const char *bucket, const char *key)
@@ -71,7 +71,7 @@ static void describe_metadata(json_t *metadata, struct bucket_headers *ret)
 
 static void describe_role(const json_t *acl, const struct bucket_name *role, struct bucket_headers *ret)
 {
-    struct buf entities cleanup(buf_fini) = {0};
+    struct buf entities cleanup(buf_fini) = {};
     for (size_t i = 0; i < json_array_size(acl); i++) {
         const char *entity = keys_member(json_array_get(acl, i), "entity");
         if (*entity && ufs_is_word(entity) && strcmp(keys_member(json_array_get(acl, i), "role"), role->own) == 0)
@@ -140,7 +140,7 @@ int google_read_page(struct bucket_job *j, struct text document, struct bucket_p
             memcpy(e.version, e.identity.etag, sizeof(e.identity.etag));
         const char *name = keys_member(json_array_get(items, i), "name");
         r = *name && *e.identity.etag ? bucket_page_add(p, name, &e) : -CV_BAD_MESSAGE;
-        struct bucket_headers seen = {0};
+        struct bucket_headers seen = {};
         describe_metadata(json_object_get(json_array_get(items, i), "metadata"), &seen);
         if (r == 0)
             bucket_page_describe(p, &seen);

@@ -160,7 +160,7 @@ static int insert(struct bucket_write *x, const char *name, json_t *object)
 
 static int insert_part(struct bucket_write *x, uint32_t number)
 {
-    struct buf name cleanup(buf_fini) = {0};
+    struct buf name cleanup(buf_fini) = {};
     json_t *object = new_part(x, "predefinedAcl");
     print_part(x, 0, number, &name);
     if (number == 0)
@@ -201,7 +201,7 @@ static bool patches(const struct bucket_write *x)
  * delete and in the cold classes. */
 static void patch(struct bucket_write *x)
 {
-    json_t *old cleanup(json_decrefp) = google_resource(&x->inherited, &(struct ufs_change){0});
+    json_t *old cleanup(json_decrefp) = google_resource(&x->inherited, &(struct ufs_change){});
     json_t *new cleanup(json_decrefp) = google_resource(&x->description, x->job->op->change);
     json_t *metadata = json_object_get(new, "metadata"), *value;
     const char *name;
@@ -239,7 +239,7 @@ static struct group group_of(const struct bucket_write *x)
 static void add_source(const struct bucket_write *x, json_t *sources, unsigned level, const struct ufs_part *part)
 {
     const char *generation = generation_of(part);
-    struct buf name cleanup(buf_fini) = {0};
+    struct buf name cleanup(buf_fini) = {};
     print_part(x, level, part->number, &name);
     if (json_array_append_new(sources, json_pack("{ss ss*}", "name", ufs_string(&name), "generation", generation)) < 0)
         log_fatal(-ENOMEM, "build a request");
@@ -263,12 +263,12 @@ static json_t *new_composite(struct bucket_write *x)
 static void compose(struct bucket_write *x)
 {
     const struct group g = group_of(x);
-    struct buf joined cleanup(buf_fini) = {0};
+    struct buf joined cleanup(buf_fini) = {};
     json_t *sources = json_array();
     for (uint32_t i = g.first; i < g.first + g.count; i++)
         add_source(x, sources, g.level, g.level ? &(struct ufs_part){i} : &x->w->parts[i]);
     if (g.last)
-        add_source(x, sources, 0, &(struct ufs_part){0});
+        add_source(x, sources, 0, &(struct ufs_part){});
     else
         print_part(x, g.level + 1, g.first / COMPOSE_MAX, &joined);
     ufs_print(&x->call.path, GOOGLE_API);
@@ -280,7 +280,7 @@ static void compose(struct bucket_write *x)
 
 static void list_parts(struct bucket_write *x)
 {
-    struct buf prefix cleanup(buf_fini) = {0};
+    struct buf prefix cleanup(buf_fini) = {};
     print_parts_prefix(x, &prefix);
     x->call.kind = (struct bucket_kind_row){"GET", UFS_LIST};
     x->call.key = "";
@@ -298,7 +298,7 @@ static const char *last_leftover(const struct bucket_write *x)
 int google_request(struct bucket_write *x)
 {
     const enum ufs_write_kind kind = x->w->kind;
-    if (bucket_write_is_of_upload(x) && !parse_id(id_of(x), &(struct protection){0}))
+    if (bucket_write_is_of_upload(x) && !parse_id(id_of(x), &(struct protection){}))
         return kind == UFS_WRITE_ABORT ? BUCKET_DONE : -CV_UPLOAD_GONE;
     if (kind == UFS_WRITE_ABORT && x->step == 0)
         x->step = FIND_LEFTOVERS;
@@ -370,7 +370,7 @@ static int take_page(struct bucket_write *x)
 {
     json_t *listing cleanup(json_decrefp) = google_parse_listing(ufs_text(&x->job->response));
     const json_t *items = json_object_get(listing, "items");
-    struct buf prefix cleanup(buf_fini) = {0};
+    struct buf prefix cleanup(buf_fini) = {};
     print_parts_prefix(x, &prefix);
     int r = listing ? 0 : -CV_BAD_MESSAGE;
     for (size_t i = 0; r >= 0 && i < json_array_size(items); i++) {

@@ -20,7 +20,7 @@ static void end_job(struct hdfs_job *j, int r)
 static void on_tag(struct hdfs_job *j, int r)
 {
     struct ufs_op *op = j->web.op;
-    struct buf texts = {0};
+    struct buf texts = {};
     op->entry.tag = hdfs_tag(j->json, &j->entry.identity);
     /* If HDFS refuses the request, the file counts as having no xattrs. */
     r = r == 0 && op->attributes ? hdfs_describe(j->json, &op->entry, &texts) : j->web.http.result;

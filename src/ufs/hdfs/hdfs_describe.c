@@ -18,7 +18,7 @@ static int add_bytes(struct buf *out, const char *hex)
 int hdfs_describe(const json_t *response, struct ufs_entry *e, struct buf *texts)
 {
     const json_t *list = json_object_get(response, "XAttrs");
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     for (size_t i = 0; i < json_array_size(list); i++) {
         const struct text name = text_of(hdfs_text(json_array_get(list, i), "name"));
         value.n = 0;
@@ -29,7 +29,7 @@ int hdfs_describe(const json_t *response, struct ufs_entry *e, struct buf *texts
         if (r == 0 && is_target) {
             buf_fini(texts);
             *texts = value;
-            value = (struct buf){0};
+            value = (struct buf){};
             e->type = UFS_SYMLINK;
             e->target = bytes;
             return 0;
@@ -64,7 +64,7 @@ static void on_response(struct hdfs_job *j, int r)
 {
     const struct fetcher *a = container_of(j->web.op, struct fetcher, op);
     struct ufs_entry *listed = &a->survey->listing->level->entries[a->index], e = *listed;
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     bool refused = r < 0 && j->web.http.result == 0 && j->web.http.status / 100 == 4;
     if (r == 0)
         r = hdfs_describe(j->json, &e, &texts);

@@ -103,7 +103,7 @@ void hdfs_inherit_xattrs(struct hdfs_write *x)
  * the mode that is set next corrects them. */
 void hdfs_inherit_acl(struct hdfs_write *x)
 {
-    struct buf entries cleanup(buf_fini) = {0};
+    struct buf entries cleanup(buf_fini) = {};
     bool has_group = false;
     if (!x->acl)
         return hdfs_next(&x->job, 0);

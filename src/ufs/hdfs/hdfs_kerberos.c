@@ -22,7 +22,7 @@ static int call(struct keys_fetch *f, const char *method, const struct buf *url,
                              .ca_file = ufs_param(f->u, "ca_file"),
                              .negotiates = true,
                              .stop = &f->stop};
-    struct buf response cleanup(ufs_wipe) = {0};
+    struct buf response cleanup(ufs_wipe) = {};
     int status = 0, r = web_parse_flag(f->u, "insecure", &q.insecure, f->why, sizeof(f->why));
     r = r < 0 ? r : keys_http(&q, &status, &response, f->why, sizeof(f->why));
     if (r == -ENOKEY)
@@ -44,7 +44,7 @@ static int call(struct keys_fetch *f, const char *method, const struct buf *url,
 /* Returns the token's expiry. Renews the token for that, since only a renewal reports it. */
 static int64_t expiry_of(struct keys_fetch *f, const char *node, const char *token)
 {
-    struct buf url cleanup(ufs_wipe) = {0};
+    struct buf url cleanup(ufs_wipe) = {};
     json_t *response cleanup(json_decrefp) = NULL;
     ufs_print(&url, "%s/webhdfs/v1/?op=RENEWDELEGATIONTOKEN", node);
     ufs_print_field(&url, "doas", ufs_param(f->u, "user"));
@@ -55,7 +55,7 @@ static int64_t expiry_of(struct keys_fetch *f, const char *node, const char *tok
 
 static int fetch_from(struct keys_fetch *f, const char *node, struct ufs_keys *ret)
 {
-    struct buf url cleanup(buf_fini) = {0};
+    struct buf url cleanup(buf_fini) = {};
     json_t *response cleanup(json_decrefp) = NULL;
     ufs_print(&url, "%s/webhdfs/v1/?op=GETDELEGATIONTOKEN", node);
     ufs_print_field(&url, "doas", ufs_param(f->u, "user"));

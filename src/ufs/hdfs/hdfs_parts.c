@@ -93,7 +93,7 @@ static void on_first_part(struct hdfs_job *j, int r)
 {
     struct hdfs_write *x = hdfs_write_of(j);
     const struct ufs_write *w = x->w;
-    struct buf paths cleanup(buf_fini) = {0};
+    struct buf paths cleanup(buf_fini) = {};
     uint64_t size = 0;
     uint32_t i = 0;
     if (r < 0 || j->entry.identity.size == w->size)

@@ -315,7 +315,7 @@ static void on_quoted_key(struct hdfs_job *j, int r)
 static void check_quoted_key(struct hdfs_write *x)
 {
     static const char *const entities[] = {"&amp;", "&lt;", "&gt;", "&apos;", "&quot;"};
-    struct buf quoted cleanup(buf_fini) = {0};
+    struct buf quoted cleanup(buf_fini) = {};
     for (const char *c = x->job.key; *c; c++) {
         const char *found = strchr(html_characters, *c);
         if ((found ? buf_printf(&quoted, "%s", entities[found - html_characters]) : buf_append(&quoted, c, 1)) < 0)

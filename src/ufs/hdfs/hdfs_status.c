@@ -92,7 +92,7 @@ json_t *hdfs_statuses(const json_t *response)
 
 int hdfs_take_statuses(struct hdfs_job *j)
 {
-    struct owner last[2] = {0};
+    struct owner last[2] = {};
     const json_t *one = json_object_get(j->json, "FileStatus"), *list = hdfs_statuses(j->json);
     if (j->web.verb == UFS_LIST ? !list : !one)
         return -CV_BAD_MESSAGE;

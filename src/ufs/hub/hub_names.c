@@ -63,7 +63,7 @@ bool hub_job_lacks_commit(struct hub_job *j)
  * files. */
 static void request_revision(struct hub_job *j, struct text revision, void (*then)(struct hub_job *, int))
 {
-    struct buf name cleanup(buf_fini) = {0};
+    struct buf name cleanup(buf_fini) = {};
     ufs_print(&name, TEXT_FMT, TEXT_ARG(revision));
     name.p[url_decode((char *)name.p, name.n)] = '\0';
     hub_job_address(j, HUB_API);

@@ -96,7 +96,7 @@ static void request_record(struct hub_job *j, void (*then)(struct hub_job *, int
 
 static void on_stat(struct hub_job *j, int r)
 {
-    struct buf content cleanup(buf_fini) = {0};
+    struct buf content cleanup(buf_fini) = {};
     if (!take_content(j, r, &content))
         return;
     j->web.op->entry = entry_of(j, &content);
@@ -113,7 +113,7 @@ void hub_stat_record(struct hub_job *j)
 
 static void on_got(struct hub_job *j, int r)
 {
-    struct buf content cleanup(buf_fini) = {0};
+    struct buf content cleanup(buf_fini) = {};
     const uint64_t at = j->range.offset, n = j->range.left;
     if (!take_content(j, r, &content))
         return;

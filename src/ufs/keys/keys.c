@@ -47,7 +47,7 @@ static bool take_member(const json_t *object, const char *name, char *out, size_
 int ufs_keys_of_json(struct text document, struct ufs_keys *ret, char *why, size_t size)
 {
     char code[64] = "", text[200] = "", expires[64] = "";
-    *ret = (struct ufs_keys){0};
+    *ret = (struct ufs_keys){};
     json_t *response cleanup(json_decrefp) =
         json_loadb(document.p, document.n, JSON_DISABLE_EOF_CHECK | JSON_DECODE_INT_AS_REAL, NULL);
     if (!json_is_object(response)) {
@@ -78,7 +78,7 @@ int ufs_keys_of_json(struct text document, struct ufs_keys *ret, char *why, size
 int ufs_keys_of_xml(struct text document, struct ufs_keys *ret, char *why, size_t size)
 {
     char code[64], text[200], expires[64];
-    *ret = (struct ufs_keys){0};
+    *ret = (struct ufs_keys){};
     xml_error(document, code, sizeof(code), text, sizeof(text));
     if (*code) {
         snprintf(why, size, "%s%s%s", code, *text ? ": " : "", text);

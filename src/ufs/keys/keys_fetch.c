@@ -71,7 +71,7 @@ int keys_read_token(const char *file, struct buf *ret, char *why, size_t size)
 
 int keys_parse_json(struct text text, json_t **ret, char *why, size_t size)
 {
-    struct buf plain cleanup(ufs_wipe) = {0};
+    struct buf plain cleanup(ufs_wipe) = {};
     json_error_t error = {.line = 1};
     uint32_t line;
     if (utf8_read(text.p, text.n, &plain, &line, why, size) < 0)
@@ -88,7 +88,7 @@ int keys_parse_json(struct text text, json_t **ret, char *why, size_t size)
 
 int keys_read_json(const char *file, json_t **ret, char *why, size_t size)
 {
-    struct buf text cleanup(ufs_wipe) = {0};
+    struct buf text cleanup(ufs_wipe) = {};
     int r = file_read_whole(file, JSON_FILE_MAX, &text);
     if (r < 0)
         snprintf(why, size, "%s", strerror(-r));
@@ -218,7 +218,7 @@ int keys_of_token_response(int status, struct text document, struct ufs_keys *re
 
 int keys_fetch_token(struct keys_fetch *f, struct keys_request q, struct ufs_keys *ret)
 {
-    struct buf response cleanup(ufs_wipe) = {0};
+    struct buf response cleanup(ufs_wipe) = {};
     char who[100];
     int status, r = keys_fetch_http(f, q, &status, &response);
     if (r < 0)
@@ -287,7 +287,7 @@ int keys_metadata_address(struct keys_fetch *f, const char *variable, struct buf
 /* Fetches a session token for the following requests. Older services have no tokens (404, 405), and need none. */
 static int begin_session(const struct keys_instance *in, struct buf *header, char *why, size_t size)
 {
-    struct buf response cleanup(ufs_wipe) = {0};
+    struct buf response cleanup(ufs_wipe) = {};
     char url[512], life[80];
     snprintf(url, sizeof(url), "%s/latest/api/token", in->base);
     snprintf(life, sizeof(life), "%s-metadata-token-ttl-seconds: 300", in->vendor);
@@ -304,7 +304,7 @@ static int begin_session(const struct keys_instance *in, struct buf *header, cha
 
 int keys_of_instance(const struct keys_instance *in, struct ufs_keys *ret, char *why, size_t size)
 {
-    struct buf header cleanup(ufs_wipe) = {0}, role cleanup(buf_fini) = {0}, response cleanup(ufs_wipe) = {0};
+    struct buf header cleanup(ufs_wipe) = {}, role cleanup(buf_fini) = {}, response cleanup(ufs_wipe) = {};
     char url[768];
     int status, r = begin_session(in, &header, why, size);
     const struct keys_request q = {"GET", url, {(char *)header.p}, .direct = true, .stop = in->stop};

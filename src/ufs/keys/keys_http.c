@@ -81,7 +81,7 @@ static void set_up(CURL *e, const struct keys_request *q, struct curl_slist *hea
 int keys_http(const struct keys_request *q, int *ret_status, struct buf *ret, char *why, size_t size)
 {
     struct curl_slist *headers = NULL;
-    struct buf response = {0};
+    struct buf response = {};
     long status = 0;
     char reason[REASON_BYTES] = "";
     const int shown = (int)min(strcspn(q->url, "?"), (size_t)200); /* messages omit the query, which may be a secret */

@@ -25,7 +25,7 @@ static struct list shares = LIST_INIT(shares);
 
 int keys_share_ref(const struct ufs *u, keys_fetch_fn *fetch, struct keys_share **ret)
 {
-    struct buf name cleanup(ufs_wipe) = {0};
+    struct buf name cleanup(ufs_wipe) = {};
     struct keys_share *s = NULL;
     ufs_print(&name, "%s", u->uri);
     for (unsigned i = 0; i < u->param_count; i++)
@@ -36,7 +36,7 @@ int keys_share_ref(const struct ufs *u, keys_fetch_fn *fetch, struct keys_share 
             s = list_entry(e, struct keys_share, link);
     if (!s && (s = calloc(1, sizeof(*s)))) {
         s->name = name;
-        name = (struct buf){0};
+        name = (struct buf){};
         s->fetch = fetch;
         list_push_back(&shares, &s->link);
     }

@@ -24,18 +24,18 @@ static const struct bucket_name lines[] = {
     {"", ""},
 };
 
-static const struct bucket_name classes[] = {{"STANDARD", "Standard"}, {"STANDARD_IA", "IA"}, {0}};
+static const struct bucket_name classes[] = {{"STANDARD", "Standard"}, {"STANDARD_IA", "IA"}, {}};
 static const struct bucket_name acls[] = {{"private", "private"},
                                           {"public-read", "public-read"},
                                           {"public-read-write", "public-read-write"},
                                           {"bucket-owner-full-control", "default"},
-                                          {0}};
+                                          {}};
 
 /* ---- requests ---- */
 
 static void translate(struct bucket_headers *h)
 {
-    struct bucket_headers own = {0};
+    struct bucket_headers own = {};
     for (const char *line = NULL; (line = bucket_headers_next(h, line));) {
         const struct bucket_name *row = lines;
         while (!ufs_begins(line, row->s3))
@@ -55,7 +55,7 @@ static int by_name(const void *a, const void *b)
 static void hash_request(struct bucket_job *j, const char *query, char hash[65])
 {
     struct ufs_http_request *q = &j->http;
-    struct buf text cleanup(ufs_wipe) = {0};
+    struct buf text cleanup(ufs_wipe) = {};
     ufs_print(&text, "%s\n/%s/", q->method, bucket_request_bucket(j));
     ufs_print_encoded(&text, bucket_request_key(j), true);
     ufs_print(&text, "\n");
@@ -84,7 +84,7 @@ static void sign(struct bucket_job *j, const char *host, const char *path, const
     translate(&j->headers);
     if (!bucket_is_signed(j))
         return;
-    strftime(date, sizeof(date), "%Y%m%dT%H%M%SZ", gmtime_r(&now, &(struct tm){0}));
+    strftime(date, sizeof(date), "%Y%m%dT%H%M%SZ", gmtime_r(&now, &(struct tm){}));
     snprintf(day, sizeof(day), "%.8s", date);
     bucket_headers_add(&j->headers, ALIBABA "content-sha256: UNSIGNED-PAYLOAD");
     bucket_headers_add(&j->headers, ALIBABA "date: %s", date);
@@ -135,7 +135,7 @@ static void split_upload_id(struct bucket_write *x)
 static int request(struct bucket_write *x)
 {
     const bool own = x->origin == BUCKET_SAME_PLACE || x->origin == BUCKET_SAME_SERVICE;
-    struct bucket_headers held = {0};
+    struct bucket_headers held = {};
     for (const char *line = NULL; (line = bucket_headers_next(&x->description, line));) {
         if (ufs_begins(line, BUCKET_ACL ":"))
             bucket_headers_add(&held, BUCKET_ACL ": %s", bucket_translate(acls, bucket_line_value(line)) ?: "private");
@@ -178,7 +178,7 @@ static void read_error_header(struct bucket_job *j, struct text base64)
 
 static void header(struct bucket_job *j, struct text name, struct text value)
 {
-    struct buf own cleanup(buf_fini) = {0}, s3 cleanup(buf_fini) = {0};
+    struct buf own cleanup(buf_fini) = {}, s3 cleanup(buf_fini) = {};
     char lower[256];
     bucket_lower(name, lower, sizeof(lower));
     if (strcmp(lower, ALIBABA "err") == 0)

@@ -8,7 +8,7 @@
 
 static int fetch_keys(struct keys_fetch *f, struct keys_request q, struct ufs_keys *ret)
 {
-    struct buf response cleanup(ufs_wipe) = {0};
+    struct buf response cleanup(ufs_wipe) = {};
     int status, r = keys_fetch_http(f, q, &status, &response);
     if (r < 0)
         return r;
@@ -27,7 +27,7 @@ static void print_token_service(struct buf *url)
         keys_print_base(url, "https://", given);
     else
         ufs_print(url, "https://sts%s.%s%saliyuncs.com", in_vpc ? "-vpc" : "", region, *region ? "." : "");
-    strftime(date, sizeof(date), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&now, &(struct tm){0}));
+    strftime(date, sizeof(date), "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&now, &(struct tm){}));
     ufs_print(url, "/?Action=AssumeRoleWithOIDC&Format=JSON&Version=2015-04-01");
     ufs_print_field(url, "Timestamp", date);
 }
@@ -37,7 +37,7 @@ static int fetch_for_pod(struct keys_fetch *f, struct ufs_keys *ret)
     static const char *const needed[] = {"ALIBABA_CLOUD_ROLE_ARN", "ALIBABA_CLOUD_OIDC_PROVIDER_ARN",
                                          "ALIBABA_CLOUD_OIDC_TOKEN_FILE"};
     const char *session = keys_environment("ALIBABA_CLOUD_ROLE_SESSION_NAME");
-    struct buf token cleanup(ufs_wipe) = {0}, form cleanup(ufs_wipe) = {0}, url cleanup(buf_fini) = {0};
+    struct buf token cleanup(ufs_wipe) = {}, form cleanup(ufs_wipe) = {}, url cleanup(buf_fini) = {};
     for (size_t i = 0; i < array_size(needed); i++)
         if (!*keys_environment(needed[i]))
             return keys_refuse(f, "credentials=web-identity: %s is not set where this program runs", needed[i]);
@@ -56,7 +56,7 @@ static int fetch_for_pod(struct keys_fetch *f, struct ufs_keys *ret)
 int oss_fetch_keys(struct keys_fetch *f, struct ufs_keys *ret)
 {
     const char *uri = keys_environment("ALIBABA_CLOUD_CREDENTIALS_URI");
-    struct buf base cleanup(buf_fini) = {0};
+    struct buf base cleanup(buf_fini) = {};
     if (strcmp(ufs_param(f->u, "credentials"), "web-identity") == 0)
         return fetch_for_pod(f, ret);
     if (*uri && !*ufs_param(f->u, "metadata_endpoint"))

@@ -141,12 +141,12 @@ int aws_process_run(const char *command, uint32_t timeout_ms, const _Atomic bool
     int out[2], err[2], status = 0;
     pid_t pid;
     if (pipe2(out, O_CLOEXEC) < 0)
-        return explain_exit(-errno, 0, &(struct buf){0}, why, size);
+        return explain_exit(-errno, 0, &(struct buf){}, why, size);
     if (pipe2(err, O_CLOEXEC) < 0) {
         int r = -errno;
         close(out[0]);
         close(out[1]);
-        return explain_exit(r, 0, &(struct buf){0}, why, size);
+        return explain_exit(r, 0, &(struct buf){}, why, size);
     }
     int r = spawn(command, out[1], err[1], &pid);
     close(out[1]);

@@ -73,7 +73,7 @@ bool aws_is_true(const char *value)
     return value && strcasecmp(value, "true") == 0;
 }
 
-/* ---- one file -------------------------------------------------------------------------------------------------------------- */
+/* ---- one file --------------------------------------------------------------------------------------------------- */
 
 static bool is_blank(char c)
 {
@@ -199,7 +199,7 @@ int aws_profile_parse(const char *text, bool config, struct aws_profile *p)
     return parse(text, config ? "profile" : NULL, p);
 }
 
-/* ---- both files ------------------------------------------------------------------------------------------------------------- */
+/* ---- both files ------------------------------------------------------------------------------------------------- */
 
 static const char *home(void)
 {
@@ -231,7 +231,7 @@ static int read_all(const char *file, struct buf *ret)
 
 static int read_file(const char *file, const char *kind, struct aws_profile *p, char *why, size_t size)
 {
-    struct buf raw = {0}, text = {0};
+    struct buf raw = {}, text = {};
     uint32_t line = 0;
     char reason[160];
     int r = read_all(file, &raw);
@@ -272,7 +272,7 @@ static void merge_profile(struct aws_profile *p, struct aws_profile *other)
 
 static int read_services(const char *file, struct aws_profile *p, char *why, size_t size)
 {
-    struct aws_profile services cleanup(aws_profile_fini) = {0};
+    struct aws_profile services cleanup(aws_profile_fini) = {};
     snprintf(services.name, sizeof(services.name), "%s", p->value[AWS_SETTING_SERVICES]);
     int r = read_file(file, "services", &services, why, size);
     if (r == 0 && !services.found) {
@@ -286,9 +286,9 @@ static int read_services(const char *file, struct aws_profile *p, char *why, siz
 
 int aws_profile_read(const char *name, struct aws_profile *ret, char *why, size_t size)
 {
-    struct aws_profile config = {0};
+    struct aws_profile config = {};
     char credentials_file[sizeof(ret->keys_file)], config_file[sizeof(ret->keys_file)];
-    *ret = (struct aws_profile){0};
+    *ret = (struct aws_profile){};
     if (strlen(name) >= sizeof(ret->name)) {
         snprintf(why, size, "the profile's name is longer than %zu bytes", sizeof(ret->name) - 1);
         return -EINVAL;

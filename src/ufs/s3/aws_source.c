@@ -17,7 +17,7 @@
 #define CHAIN_MAX  8
 #define PROCESS_MS 60000
 
-/* ---- a token service --------------------------------------------------------------------------------------------------------- */
+/* ---- a token service -------------------------------------------------------------------------------------------- */
 
 /* Returns the region for STS. A private network reaches only the token service of its own region, so the host's
  * region comes before the bucket's. */
@@ -81,7 +81,7 @@ static void build_form(const struct role *role, const char *token, struct buf *f
 static int assume_role(const struct aws_source *s, const struct role *role, struct ufs_keys *ret, char *why,
                        size_t size)
 {
-    struct buf token = {0}, form = {0}, headers = {0}, response = {0};
+    struct buf token = {}, form = {}, headers = {}, response = {};
     char url[512];
     int status = 0;
     token_service(s, role->first, url, sizeof(url));
@@ -119,7 +119,7 @@ static int fetch_by_web_identity(const struct aws_source *s, struct ufs_keys *re
     return -EINVAL;
 }
 
-/* ---- an instance, a container ----------------------------------------------------------------------------------------------------- */
+/* ---- an instance, a container ----------------------------------------------------------------------------------- */
 
 static int get(const struct aws_source *s, const char *url, const char *header, int *ret_status, struct buf *ret,
                char *why, size_t size)
@@ -147,7 +147,7 @@ static int fetch_from_container(const struct aws_source *s, const char *url, str
 {
     const char *file = keys_environment("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
                *token = keys_environment("AWS_CONTAINER_AUTHORIZATION_TOKEN");
-    struct buf secret = {0}, header = {0}, response = {0};
+    struct buf secret = {}, header = {}, response = {};
     int status = 0, r = 0;
     if (!is_near(url)) {
         snprintf(why, size, "the role of the container: '%.200s' is neither https nor on this host", url);
@@ -195,11 +195,11 @@ static int fetch_from_host(const struct aws_source *s, struct ufs_keys *ret, cha
                  : keys_of_instance(&(struct keys_instance){base, "x-aws-ec2", "iam", s->stop}, ret, why, size);
 }
 
-/* ---- a profile ---------------------------------------------------------------------------------------------------------------- */
+/* ---- a profile -------------------------------------------------------------------------------------------------- */
 
 static int run_process(const struct aws_source *s, const char *command, struct ufs_keys *ret, char *why, size_t size)
 {
-    struct buf response = {0};
+    struct buf response = {};
     int r = aws_process_run(command, PROCESS_MS, s->stop, &response, why, size);
     if (r == 0)
         r = ufs_keys_of_json(ufs_text(&response), ret, why, size);
@@ -209,7 +209,7 @@ static int run_process(const struct aws_source *s, const char *command, struct u
 
 static int take_keys(const char *access, const char *secret, const char *token, struct ufs_keys *ret)
 {
-    *ret = (struct ufs_keys){0};
+    *ret = (struct ufs_keys){};
     snprintf(ret->access_key, sizeof(ret->access_key), "%s", access);
     snprintf(ret->secret_key, sizeof(ret->secret_key), "%s", secret);
     snprintf(ret->session_token, sizeof(ret->session_token), "%s", token ? token : "");
@@ -290,8 +290,8 @@ static int chain_step(const struct aws_source *s, const struct chain *c, unsigne
 
 static int fetch_from_profile(const struct aws_source *s, struct ufs_keys *ret, char *why, size_t size)
 {
-    struct chain c = {0};
-    struct ufs_keys keys cleanup(ufs_keys_fini) = {0};
+    struct chain c = {};
+    struct ufs_keys keys cleanup(ufs_keys_fini) = {};
     char who[160];
     const char *name = *s->profile ? s->profile : aws_profile_usual();
     int r = chain_read(&c, name, why, size);

@@ -58,7 +58,7 @@ const struct bucket_code s3_codes[] = {
     {"PublicEndpointForbidden", -EACCES, 0,
      "give the internal endpoint, or the bucket's own domain with addressing=domain"},
     {"SecondLevelDomainForbidden", -EACCES, 0, "give addressing=virtual"},
-    {0},
+    {},
 };
 
 /* Returns advice that names the missing permission, for the author of the policy. */

@@ -53,8 +53,8 @@ int s3_build_with(struct bucket_job *j,
     const struct s3 *s = s3_of(j);
     const char *bucket = bucket_request_bucket(j), *key = bucket_request_key(j);
     const struct bucket_place *place = &s->bucket.place;
-    struct bucket_place other cleanup(bucket_place_fini) = {0};
-    struct buf path cleanup(buf_fini) = {0}, listing cleanup(buf_fini) = {0};
+    struct bucket_place other cleanup(bucket_place_fini) = {};
+    struct buf path cleanup(buf_fini) = {}, listing cleanup(buf_fini) = {};
     if (strcmp(bucket, s->bucket.name) != 0) {
         int r = bucket_place_set(&other, ufs_param(j->op->ufs, "endpoint"), s->region, bucket,
                                  s->addressing == S3_BY_HOST, j->op->message, sizeof(j->op->message));

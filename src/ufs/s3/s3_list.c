@@ -45,7 +45,7 @@ static int take_entry(struct reader *rd, enum ufs_type type)
     if (r == 0 && rd->key.n && rd->indirect)
         rd->page->entries[rd->page->count - 1].indirect = true;
     rd->indirect = false;
-    rd->entry = (struct ufs_entry){0};
+    rd->entry = (struct ufs_entry){};
     rd->key.n = 0;
     return r;
 }

@@ -37,7 +37,7 @@ static int give_upload(struct ufs_op *op, struct text element)
     char key[S3_KEY_MAX + 1], id[UFS_UPLOAD_ID_MAX], begun[40];
     const struct ufs_write *w = &op->change->w;
     size_t prefix_n = strlen(op->ufs->prefix);
-    struct tm tm = {0};
+    struct tm tm = {};
     xml_element(element, "Key", key, sizeof(key));
     xml_element(element, "UploadId", id, sizeof(id));
     xml_element(element, "Initiated", begun, sizeof(begun));

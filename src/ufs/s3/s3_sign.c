@@ -125,7 +125,7 @@ void s3_sign(const struct s3_credentials *c, const struct s3_to_sign *q, char au
     memcpy(day, date, 8);
     day[8] = '\0';
 
-    struct buf request cleanup(buf_fini) = {0}, names cleanup(buf_fini) = {0};
+    struct buf request cleanup(buf_fini) = {}, names cleanup(buf_fini) = {};
     buf_printf(&request, "%s\n%s\n%s\n", q->method, q->path, q->query);
     add_headers(&request, &names, q, date, c->session_token);
     buf_printf(&request, "\n" TEXT_FMT "\n%s", (int)names.n, (char *)names.p, q->payload_hash);

@@ -18,7 +18,7 @@ void s3_versions_query(const struct bucket_job *j, struct buf *query)
     if (j->kind == BUCKET_VERSIONING)
         return ufs_print(query, "versioning=");
     const char *newline = j->token ? strchr(j->token, '\n') : NULL;
-    struct buf version cleanup(buf_fini) = {0};
+    struct buf version cleanup(buf_fini) = {};
     if (newline)
         ufs_print(&version, "%.*s", (int)(newline - j->token), j->token);
     ufs_print_field(query, "delimiter", j->recursive ? NULL : "/");
@@ -64,7 +64,7 @@ static int take_entry(struct reader *rd, enum ufs_type type)
         e->indirect = rd->indirect;
         e->unproved = type == UFS_DIRECTORY;
     }
-    rd->entry = (struct ufs_entry){0};
+    rd->entry = (struct ufs_entry){};
     rd->latest = rd->indirect = false;
     rd->key.n = 0;
     return r;

@@ -38,7 +38,7 @@ static const struct s3_marker first_page;
  * s3_parts_take_page() leaves out the other keys. */
 static void add_prefix(struct bucket_write *x)
 {
-    struct buf prefix cleanup(buf_fini) = {0};
+    struct buf prefix cleanup(buf_fini) = {};
     const char *key = x->job->key, *slash = strrchr(key, '/');
     const size_t n = !bucket_is_directory_bucket(bucket_of(x->job)->name) ? strlen(key)
                      : slash                                              ? (size_t)(slash + 1 - key)
@@ -68,7 +68,7 @@ static void add_source(struct bucket_write *x)
 {
     const struct ufs_write *w = x->w;
     struct bucket_headers *h = &x->call.headers;
-    struct buf key cleanup(buf_fini) = {0};
+    struct buf key cleanup(buf_fini) = {};
     ufs_print_encoded(&key, x->from_key, true);
     bucket_headers_add(h, "x-amz-copy-source: /%s/%s", x->from_bucket, (char *)key.p);
     bool takes_condition = w->kind == UFS_WRITE_COPY || !s3_of(x->job)->service->no_part_source_condition;

@@ -211,7 +211,7 @@ static int run(const char *dir, const char *oracle_path, const char *boot, uint6
     struct prng random = {seed};
     uint64_t stamp[INODES + 1], epoch[INODES + 1];
     for (uint64_t i = 1; i <= INODES; i++) {
-        uint64_t least[PAGES] = {0};
+        uint64_t least[PAGES] = {};
         bool there[PAGES] = {false};
         uint32_t pages, all;
         if (i % 2)
@@ -279,7 +279,7 @@ static int bad, torn;
 
 static void check_written(struct block_store *s, const struct oracle *o, uint64_t inode)
 {
-    uint64_t least[PAGES] = {0};
+    uint64_t least[PAGES] = {};
     bool there[PAGES] = {false};
     uint32_t synced, committed;
     replay(o, inode, least, &synced, there, &committed);
@@ -293,7 +293,7 @@ static void check_written(struct block_store *s, const struct oracle *o, uint64_
     if (begun < 0)
         wrong("inode %llu: contact: %s", (unsigned long long)inode, cv_error_name(begun));
     for (uint32_t p = 0; p < committed; p++) {
-        struct page got = {0}, want;
+        struct page got = {}, want;
         int r = block_read(s, &k, p * PAGE, &got, PAGE);
         if (r == -CV_DATA_DAMAGED && !least[p]) {
             torn++;
@@ -325,7 +325,7 @@ static int check_filled(struct block_store *s, uint64_t inode, uint64_t version)
     int seen = 0;
     for (uint32_t at = 0; at < place.length; at += PAGE) {
         struct block_read rd;
-        struct page got = {0}, want;
+        struct page got = {}, want;
         uint32_t n = min(PAGE, place.length - at);
         int r;
         while ((r = block_read_begin(s, &k, at, n, BLOCK_READ_UNCHECKED, &rd)) == -CV_NOT_PREPARED)

@@ -103,7 +103,7 @@ static void set_served(struct member *m, bool is)
 
 static void add_op(struct rows *w, const char *layer, const char *name, struct times *all)
 {
-    struct times t = {0};
+    struct times t = {};
     uint32_t lowest = histogram_bucket(10 * NS_PER_US) + prng_below(&prng, 8);
     for (uint32_t i = lowest; i < lowest + 12; i++) {
         t.buckets[i] = prng_below(&prng, 200);
@@ -122,7 +122,7 @@ static struct text report_of(uint64_t number)
     static const char *const ops[] = {"lookup", "getattr", "open", "create", "read", "write", "flush", "release"};
     static const enum field large[] = {F_write, F_fetch, F_network, F_spent, F_memory};
     static struct rows w;
-    struct times all = {0};
+    struct times all = {};
     rows_clear(&w);
     for (size_t i = 0; !idle && i < array_size(ops) * 3 / 2; i++)
         add_op(&w, i < array_size(ops) ? LAYER_MOUNT : LAYER_CALL, ops[i % array_size(ops)], &all);
@@ -163,7 +163,7 @@ static uint64_t worker_id_of(const struct member *m)
 
 static void check_blocks(struct member *m)
 {
-    struct buf blocks cleanup(buf_fini) = {0};
+    struct buf blocks cleanup(buf_fini) = {};
     for (unsigned i = 0; i < SWEEP_PAGE_BLOCKS; i++)
         (void)rec_held_block_append(&blocks, &(struct rec_held_block){.inode = 1 + prng_below(&prng, INODES)});
     ask(m, MSG_blocks_check, &(struct msg_blocks_check){worker_id_of(m), wire_list_of(&blocks, SWEEP_PAGE_BLOCKS)});
@@ -237,7 +237,7 @@ static void worker_step(struct member *m)
 
 static void reassert(struct member *m)
 {
-    struct buf held cleanup(buf_fini) = {0};
+    struct buf held cleanup(buf_fini) = {};
     if (m->handle)
         (void)rec_held_handle_append(&held, &(struct rec_held_handle){m->handle, m->inode, O_RDONLY});
     ask(m, MSG_reassert, &(struct msg_reassert){{.session = m->session}, wire_list_of(&held, m->handle != 0), 1});
@@ -281,7 +281,7 @@ static void next_step(struct member *m)
     else if (m->map_stale)
         ask(m, MSG_workers, &(struct msg_workers){.digests = {(char *)m->digests, m->mapped ? sizeof(m->digests) : 0}});
     else if (m->attachments_stale)
-        ask(m, MSG_worker_attachments, &(struct msg_worker_attachments){0});
+        ask(m, MSG_worker_attachments, &(struct msg_worker_attachments){});
     else if (are_workers && !m->audited)
         ask(m, MSG_replica_list, &(struct msg_replica_list){worker_id_of(m)});
     else if (m->jobs_due)
@@ -399,7 +399,7 @@ static void on_lost(int error, void *user)
 static void on_answer(struct rpc_call *call, int result, const struct rpc_frame *f)
 {
     struct member *m = container_of(call, struct member, call);
-    union answer a = {{0}};
+    union answer a = {};
     if (result == -CV_BUSY)
         return loop_timer_start(loop, &m->timer, clock_ns() + BUSY_MS * NS_PER_MS);
     if (result == 0 && m->requested != MSG_close)
@@ -424,7 +424,7 @@ static void on_told(const struct rpc_frame *f, void *user)
 {
     const struct member *m = user;
     struct msg_notices told;
-    struct msg_notices_seen seen = {0};
+    struct msg_notices_seen seen = {};
     if (f->header.type != MSG_notices || msg_notices_decode(f->body, f->header.body_len, &told) < 0)
         return;
     rec_for_each (notice, n, &told.notices)
@@ -500,7 +500,7 @@ int main(int argc, char **argv)
         setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
     if (!(members = calloc(count, sizeof(*members))) || loop_new(&(struct loop_options){.name = "crowd"}, &loop) < 0)
         errx(1, "out of memory");
-    if (getenv("CURVINE_KEY_FILE") && auth_process_open(&(struct auth_ring_options){0}) < 0)
+    if (getenv("CURVINE_KEY_FILE") && auth_process_open(&(struct auth_ring_options){}) < 0)
         return 1;
     signal(SIGPIPE, SIG_IGN);
     signal(SIGUSR1, want_dataset);

@@ -43,7 +43,7 @@ static int get(uint64_t id, struct master_value *row, struct meta_inode *ret)
 
 static int unqueue(uint64_t id, const char *name)
 {
-    struct master_value row cleanup(master_value_release) = {0};
+    struct master_value row cleanup(master_value_release) = {};
     struct meta_inode i;
     enum writeback_keyspace lane = strcmp(name, "due") == 0    ? KEYSPACE_DUE
                                    : strcmp(name, "move") == 0 ? KEYSPACE_MOVE
@@ -57,7 +57,7 @@ static int unqueue(uint64_t id, const char *name)
 
 static int set(uint64_t id, const char *field, uint64_t to)
 {
-    struct master_value row cleanup(master_value_release) = {0};
+    struct master_value row cleanup(master_value_release) = {};
     struct meta_inode i;
     int r = get(id, &row, &i);
     if (r < 0)

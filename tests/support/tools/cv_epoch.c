@@ -154,7 +154,7 @@ static void run_threads(uint32_t from, uint32_t to)
 
 static uint64_t master_requests(void)
 {
-    struct curvine_counters c = {0};
+    struct curvine_counters c = {};
     if (cv)
         curvine_get_counters(cv, &c, sizeof(c));
     return c.master_requests;
@@ -207,7 +207,7 @@ static void pause_if_asked(void)
 
 static void read_as_ranks(uint32_t ranks)
 {
-    struct curvine *handles[OPEN_RANKS] = {0};
+    struct curvine *handles[OPEN_RANKS] = {};
     const bool fills = strcmp(getenv("TICKETS") ?: "", "ahead") == 0;
     const uint64_t began_ns = clock_ns();
     uint64_t requests = 0;

@@ -89,7 +89,7 @@ static struct linear_op *history_add(struct history *h)
     return &h->ops[h->count++];
 }
 
-/* ---- operations --------------------------------------------------------------------------------------------------------- */
+/* ---- operations ------------------------------------------------------------------------------------------------- */
 
 static struct curvine_text name_of(unsigned n)
 {
@@ -128,7 +128,7 @@ static void prepare(struct curvine_request *q, const struct linear_op *o)
         q->valid = CURVINE_SET_SIZE;
         q->size = o->value;
         break;
-    default: q->op = CURVINE_READDIR; q->name = (struct curvine_text){0};
+    default: q->op = CURVINE_READDIR; q->name = (struct curvine_text){};
     }
 }
 
@@ -207,7 +207,7 @@ static void *work(void *arg)
     return NULL;
 }
 
-/* ---- what came of it ---------------------------------------------------------------------------------------------------- */
+/* ---- what came of it -------------------------------------------------------------------------------------------- */
 
 static int by_key(const void *a, const void *b)
 {
@@ -412,7 +412,7 @@ static int judge(struct history *h, uint64_t errors)
     return bad || errors;
 }
 
-/* ---- histories in files: one line an operation ---------------------------------------------------------------------------- */
+/* ---- histories in files: one line an operation ------------------------------------------------------------------ */
 
 static int history_write(const struct history *h, const char *path)
 {
@@ -444,7 +444,7 @@ static int history_read(struct history *h, const char *path)
     return n == EOF ? 0 : -EINVAL;
 }
 
-/* ---- commands ------------------------------------------------------------------------------------------------------------- */
+/* ---- commands --------------------------------------------------------------------------------------------------- */
 
 static void on_signal(int number)
 {
@@ -482,7 +482,7 @@ static bool all_changed(void)
 
 static int run(void)
 {
-    struct history all = {0};
+    struct history all = {};
     uint64_t errors = 0;
     int r = 0;
     signal(SIGTERM, on_signal);
@@ -530,7 +530,7 @@ static int run(void)
 
 static int check(void)
 {
-    struct history h = {0};
+    struct history h = {};
     int r = history_read(&h, options.history);
     if (r < 0) {
         fprintf(stderr, "%s: %s\n", options.history, cv_error_text(r));
@@ -568,7 +568,7 @@ int main(int argc, char **argv)
                                           {"root", 1, NULL, 'r'},    {"seed", 1, NULL, 'x'},
                                           {"what", 1, NULL, 'w'},    {"first", 1, NULL, 'f'},
                                           {"phases", 0, NULL, 'p'},  {"joint", 0, NULL, 'j'},
-                                          {"readers", 1, NULL, 'l'}, {0}};
+                                          {"readers", 1, NULL, 'l'}, {}};
     for (int c; (c = getopt_long(argc, argv, "", known, NULL)) != -1;)
         switch (c) {
         case 'm': options.masters = optarg; break;

@@ -247,7 +247,7 @@ static void *serve_kernel(void *arg)
 static _Noreturn void mount_at(const char *directory)
 {
     char options[100];
-    int peers[CACHE_THREADS] = {0};
+    int peers[CACHE_THREADS] = {};
     for (unsigned i = 0; i < (is_async ? 1 : THREADS) && !has_bucket && !is_mirror; i++) {
         peers[i] = without_delay(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
         if (connect(peers[i], (const struct sockaddr *)&address, sizeof(address)) < 0)

@@ -41,7 +41,7 @@ static void forge(const struct journal_db *d, uint64_t index, const char *value,
 int main(int argc, char **argv)
 {
     struct journal_db d = JOURNAL_DB_NONE;
-    struct buf why = {0};
+    struct buf why = {};
     char path[4096];
     if (argc != 3)
         return fprintf(stderr, "usage: cv-forge DIR INDEX\n"), 2;

@@ -69,7 +69,7 @@ static int read_text(struct curvine_file *f, const char *text)
     return (size_t)n == strlen(text) && memcmp(have, text, (size_t)n) == 0 ? 0 : -EIO;
 }
 
-/* ---- many ------------------------------------------------------------------------------------------------------------ */
+/* ---- many ------------------------------------------------------------------------------------------------------- */
 
 struct share {
     pthread_t thread;
@@ -116,7 +116,7 @@ static void *share_run(void *arg)
 
 static int each(int (*run)(unsigned i, const char *path))
 {
-    struct share shares[THREADS] = {0};
+    struct share shares[THREADS] = {};
     int r = 0;
     for (unsigned i = 0; i < THREADS; i++) {
         shares[i].first = i;
@@ -139,7 +139,7 @@ static int make_many(const char *arguments)
     return files ? each(make_one) : -ENOMEM;
 }
 
-/* ---- commands -------------------------------------------------------------------------------------------------------- */
+/* ---- commands --------------------------------------------------------------------------------------------------- */
 
 static int run(const char *command, const char *argument)
 {

@@ -75,7 +75,7 @@ static void put(struct curvine *handle, const char *path, const void *p, size_t 
 
 static struct curvine_attr attr_of(const char *path)
 {
-    struct curvine_attr attr = {0};
+    struct curvine_attr attr = {};
     OK(curvine_stat(cv, path, CURVINE_FOLLOW, &attr));
     return attr;
 }

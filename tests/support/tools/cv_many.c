@@ -115,7 +115,7 @@ static void start_threads(void)
 
 int main(int argc, char **argv)
 {
-    long before[PIDS_MAX][KINDS] = {0}, most[PIDS_MAX][KINDS] = {0}, now[KINDS];
+    long before[PIDS_MAX][KINDS] = {}, most[PIDS_MAX][KINDS] = {}, now[KINDS];
     int pids = argc - 4;
     if (pids < 0 || pids > PIDS_MAX)
         errx(2, "usage: cv-many DIR FILES THREADS [PID...]");

@@ -96,11 +96,11 @@ static atomic_bool stop;
 static atomic_ullong total;
 static atomic_bool any_failed;
 
-/* ---- the model: what an answer must be, and what it changes ------------------------------------------------------- */
+/* ---- the model: what an answer must be, and what it changes ----------------------------------------------------- */
 
 static void model_init(struct model *m)
 {
-    *m = (struct model){0};
+    *m = (struct model){};
     for (int i = 0; i < NAMES; i++)
         m->names[i].thing = -1;
 }
@@ -194,7 +194,7 @@ static bool allowed(struct model *m, enum op op, int a)
     return true;
 }
 
-/* ---- running ---------------------------------------------------------------------------------------------------------- */
+/* ---- running ---------------------------------------------------------------------------------------------------- */
 
 static void log_write(const char *line, int n)
 {
@@ -317,7 +317,7 @@ static void *work(void *arg)
     return NULL;
 }
 
-/* ---- comparing what is there with the model ----------------------------------------------------------------------------- */
+/* ---- comparing what is there with the model --------------------------------------------------------------------- */
 
 struct seen {
     struct worker *w;
@@ -348,7 +348,7 @@ static int check_xattr(const struct seen *s, int a, uint64_t inode, uint32_t wan
 static int check_entry(const struct curvine_dirent *e, void *arg)
 {
     struct seen *s = arg;
-    char number[16] = {0};
+    char number[16] = {};
     memcpy(number, e->name.p, min(e->name.n, 15u));
     int a = atoi(number + 1);
     if (number[0] != 'n' || a < 0 || a >= NAMES || s->present[a]) {
@@ -510,7 +510,7 @@ int main(int argc, char **argv)
                                           {"seconds", 1, NULL, 's'},
                                           {"seed", 1, NULL, 'x'},
                                           {"root", 1, NULL, 'r'},
-                                          {0}};
+                                          {}};
     for (int c; (c = getopt_long(argc, argv, "", longs, NULL)) != -1;)
         switch (c) {
         case 'm': options.masters = optarg; break;

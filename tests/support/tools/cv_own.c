@@ -12,7 +12,7 @@
 
 int main(int argc, char **argv)
 {
-    static const struct curvine_caller root = {0};
+    static const struct curvine_caller root = {};
     struct curvine *cv;
     if (argc != 2)
         return 2;

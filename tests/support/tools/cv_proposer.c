@@ -189,7 +189,7 @@ int main(int argc, char **argv)
 {
     static const struct option names[] = {
         {"socket", 1, NULL, 's'}, {"cluster", 1, NULL, 'c'}, {"log", 1, NULL, 'l'},  {"window", 1, NULL, 'w'},
-        {"size", 1, NULL, 'z'},   {"seconds", 1, NULL, 't'}, {"rate", 1, NULL, 'r'}, {0}};
+        {"size", 1, NULL, 'z'},   {"seconds", 1, NULL, 't'}, {"rate", 1, NULL, 'r'}, {}};
     const char *path = NULL;
     uint64_t seconds = 3600;
     for (int o; (o = getopt_long(argc, argv, "", names, NULL)) != -1;) {

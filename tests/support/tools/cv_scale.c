@@ -113,7 +113,7 @@ int main(int argc, char **argv)
     end = next + (create ? THOUSAND * THOUSAND : strtoull(argv[4], NULL, 10));
     if (!(directories = calloc((millions + 1) * THOUSAND, sizeof(*directories))))
         errx(1, "out of memory");
-    must(curvine_open(&(struct curvine_options){0}, &cv), "connect");
+    must(curvine_open(&(struct curvine_options){}, &cv), "connect");
     for (uint64_t i = create ? millions : 0; i < millions + create; i++)
         find_million(i, create);
     if (!directory_count)

@@ -95,7 +95,7 @@ static const struct step {
     {"create", step_create, MAKES_FILES}, {"write", step_write, MAKES_FILES},
     {"forget", step_forget, EACH_ONCE},   {"read", step_read, EACH_ONCE},
     {"stat", step_stat, REPEATS},         {"open", step_open, REPEATS},
-    {"remove", step_remove, EACH_ONCE},   {0},
+    {"remove", step_remove, EACH_ONCE},   {},
 };
 
 static const struct step *step;

@@ -106,7 +106,7 @@ static int run(const char *what, char **arguments)
         return client_query(cv, MSG_session_close, msg_session_close_desc(), &(struct msg_session_close){number}, 1000,
                             &body);
     if (strcmp(what, "buckets") == 0)
-        return ask(MSG_worker_attachments, &(struct msg_worker_attachments){0});
+        return ask(MSG_worker_attachments, &(struct msg_worker_attachments){});
     if (strcmp(what, "gateway") == 0 && arguments[0] && arguments[1])
         return act_for(arguments[0], arguments[1]);
     if (strcmp(what, "session") != 0)

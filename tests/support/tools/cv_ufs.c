@@ -431,7 +431,7 @@ int main(int argc, char **argv)
         {"description", required_argument, NULL, 'D'},
         {"previous", required_argument, NULL, 'P'},
         {"share", no_argument, NULL, 'S'},
-        {0},
+        {},
     };
     for (int o; (o = getopt_long(argc, argv, "+", table, NULL)) != -1;)
         if (!read_option(o, optarg)) {
@@ -453,7 +453,7 @@ int main(int argc, char **argv)
     int r = loop_new(NULL, &loop);
     if (r < 0)
         return 1;
-    struct host_settings host = {0};
+    struct host_settings host = {};
     if (options.host_settings)
         host_settings_find(uri, options.params, options.param_count, &host);
     for (unsigned i = 0; i < host.count && options.param_count < array_size(options.params); i++)

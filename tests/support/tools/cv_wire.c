@@ -94,7 +94,7 @@ static int fail(const char *what)
     return -1;
 }
 
-/* ---- packets on their way --------------------------------------------------------------------------------------------- */
+/* ---- packets on their way --------------------------------------------------------------------------------------- */
 
 static bool before(const struct packet *a, const struct packet *b)
 {
@@ -234,7 +234,7 @@ static void take_from(unsigned node)
     }
 }
 
-/* ---- networks --------------------------------------------------------------------------------------------------------- */
+/* ---- networks --------------------------------------------------------------------------------------------------- */
 
 static int if_set(int fd, const char *name, unsigned long request, struct ifreq *r)
 {
@@ -244,7 +244,7 @@ static int if_set(int fd, const char *name, unsigned long request, struct ifreq 
 
 static int if_up(int fd, const char *name)
 {
-    struct ifreq r = {0};
+    struct ifreq r = {};
     if (if_set(fd, name, SIOCGIFFLAGS, &r) < 0)
         return -1;
     r.ifr_flags |= IFF_UP;
@@ -253,7 +253,7 @@ static int if_up(int fd, const char *name)
 
 static int if_address(int fd, const char *name, unsigned long request, const char *text)
 {
-    struct ifreq r = {0};
+    struct ifreq r = {};
     struct sockaddr_in *a = (struct sockaddr_in *)&r.ifr_addr;
     a->sin_family = AF_INET;
     inet_pton(AF_INET, text, &a->sin_addr);
@@ -292,7 +292,7 @@ static int make_networks(unsigned nodes, int mtu)
     return setns(home, CLONE_NEWNET) < 0 ? fail("the network I came from") : 0;
 }
 
-/* ---- rules ------------------------------------------------------------------------------------------------------------ */
+/* ---- rules ------------------------------------------------------------------------------------------------------ */
 
 /* Of a node, or "all": the first and last one. */
 static bool read_nodes(const char *text, unsigned *ret_first, unsigned *ret_last)
@@ -320,7 +320,7 @@ static bool change(struct rules *r, const char *verb, double x, double y)
     if (strcmp(verb, "cut") == 0 || strcmp(verb, "drop") == 0)
         r->truncate = true;
     else if (strcmp(verb, "heal") == 0)
-        *r = (struct rules){0};
+        *r = (struct rules){};
     else if (strcmp(verb, "lose") == 0)
         r->lose = x;
     else if (strcmp(verb, "narrow") == 0)
@@ -342,7 +342,7 @@ static bool change(struct rules *r, const char *verb, double x, double y)
 /* One rule, its words separated by spaces. dry: only say whether it is one. */
 static bool apply(char *text, bool dry)
 {
-    char *words[6] = {0}, *rest = NULL;
+    char *words[6] = {}, *rest = NULL;
     unsigned n = 0, from, from_last, to, to_last;
     for (char *s = strtok_r(text, " \n", &rest); s; s = strtok_r(NULL, " \n", &rest)) {
         if (n == 5)
@@ -361,7 +361,7 @@ static bool apply(char *text, bool dry)
         return false;
     if (n > 3 && (!read_number(words[3], most, &x) || (n > 4 && !read_number(words[4], most, &y))))
         return false;
-    struct rules none = {0};
+    struct rules none = {};
     bool takes_number = !both && strcmp(words[0], "drop") != 0;
     if (!change(&none, words[0], x, y) || (n > 3) != takes_number || (n > 4 && strcmp(words[0], "delay") != 0))
         return false;
@@ -390,7 +390,7 @@ static const char *apply_all(const char *line)
     return NULL;
 }
 
-/* ---- who changes the wire ----------------------------------------------------------------------------------------------- */
+/* ---- who changes the wire --------------------------------------------------------------------------------------- */
 
 static void say_counts(int fd)
 {
@@ -415,7 +415,7 @@ static void say_space(int fd, const char *which)
     union {
         struct cmsghdr h;
         char space[CMSG_SPACE(sizeof(int))];
-    } control = {0};
+    } control = {};
     char ok[] = "ok\n";
     struct iovec text = {ok, sizeof(ok) - 1};
     struct msghdr m = {.msg_iov = &text, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof(control)};
@@ -474,7 +474,7 @@ static int listen_at(const char *path)
     return 0;
 }
 
-/* ---- commands ----------------------------------------------------------------------------------------------------------- */
+/* ---- commands --------------------------------------------------------------------------------------------------- */
 
 static void on_signal(int number)
 {
@@ -552,7 +552,7 @@ static int exec_in(const char *path, char **argv)
     union {
         struct cmsghdr h;
         char space[CMSG_SPACE(sizeof(int))];
-    } control = {0};
+    } control = {};
     struct iovec in = {text, sizeof(text) - 1};
     struct msghdr m = {.msg_iov = &in, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof(control)};
     snprintf(line, sizeof(line), "enter %s\n", argv[0]);

@@ -167,7 +167,7 @@ void floor_bucket_load(void)
     char key[LINE_BYTES / 2] = "";
     start_pool(LOAD_THREADS);
     for (uint64_t count = 0; count < object_count;) {
-        struct buf query cleanup(buf_fini) = {0};
+        struct buf query cleanup(buf_fini) = {};
         if (buf_printf(&query, "list-type=2&start-after=") < 0 || url_encode(text_of(key), false, &query) < 0)
             errx(1, "no memory");
         send_head("GET", "/bucket", (char *)query.p, "", 0);
@@ -289,7 +289,7 @@ static void send_part(struct thread_task *task)
 
 static void complete_upload(unsigned parts)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     char query[2 * LINE_BYTES];
     buf_printf(&body, "<CompleteMultipartUpload>");
     for (unsigned i = 0; i < parts; i++)

@@ -14,7 +14,7 @@
 
 const char *const linear_names[LINEAR_TYPES] = {"create", "unlink", "lookup", "rename", "set", "list"};
 
-/* ---- the namespace ------------------------------------------------------------------------------------------------------ */
+/* ---- the namespace ---------------------------------------------------------------------------------------------- */
 
 struct place {
     uint64_t inode, value; /* inode 0: no such name */
@@ -70,13 +70,13 @@ static bool happen(struct config *c, const struct linear_op *o)
     case LINEAR_UNLINK:
         if (!there)
             return o->result == -ENOENT;
-        *p = (struct place){0};
+        *p = (struct place){};
         return unknown || o->result == 0;
     case LINEAR_RENAME:
         if (!there)
             return o->result == -ENOENT;
         *other = *p;
-        *p = (struct place){0};
+        *p = (struct place){};
         return unknown || o->result == 0;
     case LINEAR_LOOKUP:
         if (!there)
@@ -88,7 +88,7 @@ static bool happen(struct config *c, const struct linear_op *o)
     }
 }
 
-/* ---- sets of configurations --------------------------------------------------------------------------------------------- */
+/* ---- sets of configurations ------------------------------------------------------------------------------------- */
 
 struct set {
     struct config *list;
@@ -150,7 +150,7 @@ static int set_add(struct set *s, const struct config *c)
     return 0;
 }
 
-/* ---- time --------------------------------------------------------------------------------------------------------------- */
+/* ---- time ------------------------------------------------------------------------------------------------------- */
 
 struct check {
     struct linear_op *ops;
@@ -212,7 +212,7 @@ static unsigned next_answer(const struct check *k, uint64_t before_ns)
 
 static int run(struct check *k, size_t count, size_t *bad)
 {
-    const struct config empty = {0};
+    const struct config empty = {};
     int r = set_add(&k->now, &empty);
     for (size_t i = 0; r == 0 && i <= count; i++) {
         unsigned slot;

@@ -52,7 +52,7 @@ static bool is_request(uint16_t type)
 
 TEST(every_request_has_a_row_in_the_table_of_rights)
 {
-    struct buf missing cleanup(buf_fini) = {0};
+    struct buf missing cleanup(buf_fini) = {};
     for (uint16_t type = 0; type < 0x8000; type++)
         if (is_request(type) && !auth_has_row(type))
             ck_ok(buf_printf(&missing, " %s", message_desc(type)->name));
@@ -112,7 +112,7 @@ TEST(secrets_and_holders_are_derived_as_they_always_were)
 
 TEST(only_the_same_key_and_name_decrypt_an_unchanged_text)
 {
-    struct buf sealed cleanup(buf_fini) = {0}, again cleanup(buf_fini) = {0}, clear cleanup(buf_fini) = {0};
+    struct buf sealed cleanup(buf_fini) = {}, again cleanup(buf_fini) = {}, clear cleanup(buf_fini) = {};
     struct auth_key k, other;
     auth_key_new_cluster(&k);
     auth_key_new_cluster(&other);
@@ -137,7 +137,7 @@ TEST(encryption_gives_the_bytes_of_openssls_aes_siv)
     EVP_CIPHER *cipher = EVP_CIPHER_fetch(NULL, "AES-256-SIV", "-fips");
     uint8_t key[2 * AUTH_PROOF_SIZE], clear[600], raw[16 + sizeof(clear)], base64[2 * sizeof(raw)];
     for (int n = 1, done; n <= (int)sizeof(clear); n++) {
-        struct buf sealed cleanup(buf_fini) = {0};
+        struct buf sealed cleanup(buf_fini) = {};
         const struct text name = {"a name that takes more than two blocks", 1 + (uint32_t)n % 37};
         struct auth_key k = {.id = "CV123456", .secret = {(uint8_t)n}};
         clear[n - 1] = (uint8_t)(n * 151);
@@ -162,7 +162,7 @@ TEST(what_a_release_has_encrypted_is_decrypted)
     const struct text line = TEXT("CV2558B7000000000000000000000000:"
                                   "e7fb568f5e750070bb92f4c52bedb1c497eb8085f2a055a056b5fdd8093664f9");
     const struct text sealed = TEXT("sealed:2558B7:DPLD+7m5BSEALy5HmdCONJSNinJirpSvPynUmNLNng==");
-    struct buf clear cleanup(buf_fini) = {0};
+    struct buf clear cleanup(buf_fini) = {};
     struct auth_key k;
     ck_ok(auth_key_parse(line, &k));
     ck_ok(auth_key_decrypt(&k, TEXT("secret_key"), sealed, &clear));
@@ -255,7 +255,7 @@ TEST(a_daemon_stays_closed_without_its_key_file_and_without_a_leader)
 
 TEST(refusals_are_kept_once_and_counted_beyond_their_bound)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     log_set_level(LOG_LEVEL_ERROR);
     bounds_lower("auth_refusals=16");
     for (uint32_t pid = 0; pid < 40; pid++)

@@ -90,7 +90,7 @@ TEST(sizes_print_with_three_digits)
 
 TEST(buffers_grow_and_keep_what_they_hold)
 {
-    struct buf b = {0};
+    struct buf b = {};
     for (int i = 0; i < 1000; i++)
         ck_assert_int_eq(buf_printf(&b, "%d,", i), 0);
     ck_assert_mem_eq(b.p, "0,1,2,3,", 8);

@@ -10,7 +10,7 @@
 
 static void expect_only_file(const char *content)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     ck_ok(file_read_whole("d/f", strlen(content), &b));
     ck_assert_str_eq((const char *)b.p, content);
     ck_assert_int_eq(unlink("d/f"), 0);
@@ -58,7 +58,7 @@ TEST(a_write_that_fails_half_way_keeps_the_old_content)
 
 TEST(a_file_over_the_limit_is_refused_also_if_it_has_no_end)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     make_old_file();
     ck_error(file_read_whole("d/f", 7, &b), -EFBIG);
     ck_error(file_read_whole("/dev/zero", 100000, &b), -EFBIG);

@@ -5,7 +5,7 @@
 
 TEST(the_delay_follows_the_bytes_the_time_and_a_changed_limit)
 {
-    struct rate r = {0};
+    struct rate r = {};
     ck_assert_uint_eq(rate_delay_ns(&r, 100 * NS_PER_S, 1000, 0), 0);
     rate_add(&r, 4000);
     ck_assert_uint_eq(rate_delay_ns(&r, 100 * NS_PER_S, 1000, 0), 4 * NS_PER_S);

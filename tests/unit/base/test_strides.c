@@ -13,7 +13,7 @@ static uint64_t start_of(uint32_t range)
 
 TEST(three_columns_are_predicted_from_the_fifth_range_after_the_footer_and_beyond_the_ring)
 {
-    struct strides s = {0};
+    struct strides s = {};
     uint64_t start, end;
     ck_assert(!strides_add(&s, 9999 * COLUMN, 10000 * COLUMN));
     for (uint32_t range = 0; range < 3 * STRIDES_RANGES; range++) {
@@ -32,7 +32,7 @@ TEST(three_columns_are_predicted_from_the_fifth_range_after_the_footer_and_beyon
 
 TEST(a_stream_and_jumps_that_do_not_repeat_have_no_pattern)
 {
-    struct strides stream = {0}, jumps = {0};
+    struct strides stream = {}, jumps = {};
     for (uint64_t n = 0; n < 100; n++) {
         ck_assert(!strides_add(&stream, n * COLUMN, (n + 1) * COLUMN));
         ck_assert(!strides_add(&jumps, n * n * COLUMN, (n * n + 1) * COLUMN));

@@ -40,7 +40,7 @@ TEST(the_same_text_comes_out_of_every_way_to_save_it)
         {"\0a\0=\0\xe9\0\n\0b", 10},
     };
     for (size_t i = 0; i < array_size(saved); i++) {
-        struct buf b cleanup(buf_fini) = {0};
+        struct buf b cleanup(buf_fini) = {};
         ck_assert_msg(read_file(saved[i].bytes, saved[i].n, &b) == 0, "%zu: %s", i, why);
         ck_assert_msg(strcmp((char *)b.p, "a=\xc3\xa9\nb") == 0, "%zu: %s", i, (char *)b.p);
     }
@@ -48,7 +48,7 @@ TEST(the_same_text_comes_out_of_every_way_to_save_it)
 
 TEST(utf_16_has_characters_of_two_units)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     ck_assert_int_eq(read_file("\xff\xfe\x3d\xd8\x00\xde", 6, &b), 0);
     ck_assert_str_eq((char *)b.p, "\U0001f600");
     ck_assert_int_eq(read_file("\xff\xfe\x3d\xd8", 4, &b), -EILSEQ);
@@ -57,7 +57,7 @@ TEST(utf_16_has_characters_of_two_units)
 
 TEST(what_is_no_text_is_refused_with_its_line)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     ck_assert_int_eq(read_file("a\r\nb\ncaf\xe9\n", 10, &b), -EILSEQ);
     ck_assert_uint_eq(line, 3);
     ck_assert_str_eq(why, "byte 0xe9 is not UTF-8: the file is in another encoding; save it as UTF-8");

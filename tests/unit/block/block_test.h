@@ -156,7 +156,7 @@ static inline struct block_store_status status_of(struct block_store *s)
 
 static inline struct block_presence presence_of(struct block_store *s, uint64_t inode, uint32_t index)
 {
-    struct block_presence p = {0};
+    struct block_presence p = {};
     int r = block_prepare(s, inode, index);
     if (r == 0)
         r = block_presence(s, inode, index, &p);

@@ -11,7 +11,7 @@
 /* Returns how many of the shuffled misses read around. used_bytes: by each miss and the hits after it. */
 static uint32_t count_around(uint32_t segments, uint32_t misses, uint32_t used_bytes)
 {
-    struct block_around all[SEGMENTS_MAX] = {0};
+    struct block_around all[SEGMENTS_MAX] = {};
     uint32_t count = 0;
     for (uint32_t i = 0; i < misses; i++) {
         struct block_around *a = &all[hash_u64(i) % segments];

@@ -58,7 +58,7 @@ TEST(files_share_a_bundle_and_a_sync_and_only_then_the_format_rises)
     struct block_whole files[5];
     uint64_t freed;
     ck_assert_uint_eq(s->dir.identity.version, BLOCK_FORMAT_VERSION);
-    pattern(&(struct block_key){0}, 0, data, LENGTH);
+    pattern(&(struct block_key){}, 0, data, LENGTH);
     for (uint64_t i = 0; i < 5; i++)
         files[i] = (struct block_whole){grant_of(1 + i % 4, 0, 1, 1, 0), data, i == 1 ? sizeof(data) : LENGTH};
     block_write_wholes(s, files, 5);
@@ -71,7 +71,7 @@ TEST(files_share_a_bundle_and_a_sync_and_only_then_the_format_rises)
     ck_assert_uint_eq(s->dir.identity.version, BLOCK_FORMAT_BUNDLES);
     ck_error(block_store_evict(s, 1, &freed), -CV_NO_SPACE);
     ck_assert_uint_eq(status_of(s).used_bytes, 3 * CHARGE);
-    ck_ok(check_as(s, key_of(4, 0, 1), (struct block_key){0}, 0, LENGTH));
+    ck_ok(check_as(s, key_of(4, 0, 1), (struct block_key){}, 0, LENGTH));
     end_empty(s, 4);
 }
 
@@ -340,7 +340,7 @@ static int step(struct world *w, struct block_store *s)
     if (what == 0) {
         r = block_store_maintain(s);
     } else if (what <= 2) {
-        *next = (struct state){0};
+        *next = (struct state){};
         r = block_store_remove(s, i, BLOCK_REMOVE_ALL);
     } else if (what == 3 && now->version) {
         next->length += n;

@@ -71,7 +71,7 @@ static struct block_key world_key(const struct world *w, int i)
 /* As presence_of(), without insisting. */
 static int look(struct block_store *s, int i, struct block_presence *ret)
 {
-    *ret = (struct block_presence){0};
+    *ret = (struct block_presence){};
     int r = block_prepare(s, (uint64_t)i + 1, 0);
     if (r == 0)
         r = block_presence(s, (uint64_t)i + 1, 0, ret);
@@ -263,7 +263,7 @@ static int check_inode(struct world *w, struct block_store *s, int i, bool stric
     }
     n->length = n->alt_length = max(n->length, n->alt_length);
     if (torn) { /* make it certain again */
-        char zeros[4096] = {0};
+        char zeros[4096] = {};
         ck_assert(n->begun);
         for (uint32_t p = 0; p * 4096 < n->length; p++)
             if (n->stamp[p] == 0) {

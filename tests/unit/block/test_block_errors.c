@@ -346,7 +346,7 @@ TEST(the_index_goes_on_after_a_lack_of_descriptors)
     set_limit(RLIMIT_NOFILE, usual_files);
     ck_ok(r);
     ck_assert_uint_gt(waits, 0);
-    ck_error(block_iter_next(before, &(struct block_row_key){0}), -CV_BUSY);
+    ck_error(block_iter_next(before, &(struct block_row_key){}), -CV_BUSY);
     block_iter_free(before);
     run_all_steps(s, 10);
     s = reopen_store(s);
@@ -441,7 +441,7 @@ TEST_TIMEOUT(on_a_full_disk_the_index_takes_the_space_of_its_ballast_and_data_do
 TEST_TIMEOUT(without_ballast_a_full_store_serves_reads_and_its_commits_wait, 60)
 {
     struct adding a = {new_store_on_small_disk(0), 2, .count_max = UINT64_MAX};
-    struct thread adders[8] = {0};
+    struct thread adders[8] = {};
     struct stat st;
     if (!a.store)
         return;

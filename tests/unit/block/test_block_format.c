@@ -69,7 +69,7 @@ TEST(block_units_take_units_in_any_order_and_bytes_within_them_in_order)
     static uint8_t data[BLOCK_CHUNK_BYTES];
     for (size_t i = 0; i < sizeof(data); i++)
         data[i] = (uint8_t)(i * 31 >> 3);
-    struct block_units u = {0};
+    struct block_units u = {};
     uint32_t length = 3 * BLOCK_UNIT_BYTES + 100;
     ck_assert(!block_units_fit(&u, 5, 10));
     block_units_add(&u, 3 * BLOCK_UNIT_BYTES, data + 3 * BLOCK_UNIT_BYTES, 100);

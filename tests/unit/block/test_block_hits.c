@@ -184,7 +184,7 @@ TEST_TIMEOUT(small_files_in_segments_hit_within_two_points_of_s3_fifo, 120)
 static uint32_t epochs(struct block_store *s, uint32_t rounds, uint32_t first, uint32_t count, bool packed)
 {
     static struct prng random = {1};
-    uint32_t order[2 * OBJECTS] = {0}, hits = 0;
+    uint32_t order[2 * OBJECTS] = {}, hits = 0;
     for (uint32_t round = 0; round < rounds; round++) {
         for (uint32_t i = 0; i < count; i++) {
             uint32_t other = (uint32_t)prng_below(&random, i + 1);

@@ -27,7 +27,7 @@ static const char *index_path(void)
 
 static struct block_row_key row_key(int i)
 {
-    struct block_row_key k = {0};
+    struct block_row_key k = {};
     k.n = (uint8_t)snprintf((char *)k.p, sizeof(k.p), "k%07d", i);
     return k;
 }
@@ -147,7 +147,7 @@ TEST(index_iterator_gives_all_rows_of_a_prefix_and_visits_no_others)
     struct block_index *x;
     struct block_batch *b cleanup(block_batch_free_p) = block_batch_new();
     ck_assert_int_eq(block_index_open(index_path(), BLOCK_INDEX_CREATE, 1 << 20, &x), 0);
-    struct block_row_mark row = {0};
+    struct block_row_mark row = {};
     for (int i = 0; i < 256; i++) {
         struct block_row_key last = short_key(0xff, (uint8_t)i, 3), other = short_key(7, (uint8_t)i, 3);
         block_batch_put(b, &last, &row, sizeof(row));

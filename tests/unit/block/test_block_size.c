@@ -355,7 +355,7 @@ static void *change_at_random(void *arg)
     for (int i = 0; i < 20000; i++) {
         if (i % 500 == 0)
             (void)block_write_checksum(raced, &first, 1);
-        char p[300] = {0};
+        char p[300] = {};
         const uint32_t offset = prng_below(chance, 1000) + (uint32_t)i / 8, n = 1 + prng_below(chance, sizeof(p));
         const uint32_t what = prng_below(chance, 100);
         p[prng_below(chance, n)] = (char)prng_below(chance, 2);

@@ -156,7 +156,7 @@ TEST(block_fill_takes_ranges_in_any_order_and_leaves_nothing_when_it_ends_early)
     ck_ok(block_fill_begin(s, &k2, &place, 0, 3, 0, &f, &mine));
     ck_ok(block_fill_write(f, 0, p, 100));
     f = block_fill_end(f);
-    ck_error(block_presence(s, 11, 0, &(struct block_presence){0}), -CV_NOT_PREPARED);
+    ck_error(block_presence(s, 11, 0, &(struct block_presence){}), -CV_NOT_PREPARED);
     ck_error(block_prepare(s, 11, 0), -ENODATA);
     ck_assert_uint_eq(test_disk_bytes(), MIB);
     free(p);
@@ -435,7 +435,7 @@ TEST(block_store_counts_attachments_lists_blocks_and_removes_inodes)
     ck_ok(block_write(s, &g.key, 1, 0, "x", 1));
     ck_ok(block_store_attachment_bytes(s, 3, &bytes));
     ck_assert_uint_eq(bytes, 2 * TEST_BLOCK + 1088 + 64 * KIB);
-    struct block_cursor cursor = {0};
+    struct block_cursor cursor = {};
     struct block_info info[3];
     ck_assert_int_eq(block_store_list(s, &cursor, info, 3), 3);
     ck_assert(info[0].inode == 1 && info[0].index == 0 && info[1].index == 1 && info[2].packed);
@@ -452,7 +452,7 @@ TEST(block_store_counts_attachments_lists_blocks_and_removes_inodes)
     ck_error(block_prepare(s, 3, 0), -ENODATA);
     ck_ok(block_store_attachment_bytes(s, 3, &bytes));
     ck_assert_uint_eq(bytes, 0);
-    cursor = (struct block_cursor){0};
+    cursor = (struct block_cursor){};
     ck_assert_int_eq(block_store_list(s, &cursor, info, 3), 0);
     s = test_reopen(s, 64 * MIB);
     uint64_t freed;

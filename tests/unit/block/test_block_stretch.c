@@ -39,7 +39,7 @@ static int runs(uint64_t map)
 TEST(stretches_are_what_a_map_of_bytes_says)
 {
     struct prng random = {7};
-    struct block_stretches s = {0};
+    struct block_stretches s = {};
     uint64_t map = 0;
     for (int i = 0; i < 200000; i++) {
         uint32_t from = (uint32_t)prng_below(&random, BYTES), to = from + (uint32_t)prng_below(&random, 12);
@@ -84,7 +84,7 @@ TEST(stretches_are_what_a_map_of_bytes_says)
 
 TEST(stretches_say_which_chunks_they_touch)
 {
-    struct block_stretches s = {0};
+    struct block_stretches s = {};
     ck_assert_uint_eq(block_stretches_chunks(&s), 0);
     ck_assert(block_stretches_add(&s, (1u << 20) - 1, (1u << 20) + 1));
     ck_assert(block_stretches_add(&s, 63u << 20, 64u << 20));

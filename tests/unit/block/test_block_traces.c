@@ -159,7 +159,7 @@ TEST_TIMEOUT(the_store_has_the_hits_of_lru_less_two_points, 3600)
 /* A loop over 1.5 times the cache: LRU has no hit, and the optimum all that fits. */
 TEST(the_yardsticks_give_what_theory_says)
 {
-    struct trace t cleanup(trace_fini) = {0};
+    struct trace t cleanup(trace_fini) = {};
     const struct trace_set s = trace_set(&t, 1.5, false);
     trace_pass(&t, s, TRACE_READ, trace_pass(&t, s, TRACE_READ, 0, 1), 1);
     ck_assert(trace_lru_hits(&t) == 0);

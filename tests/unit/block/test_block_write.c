@@ -263,7 +263,7 @@ TEST(block_write_truncates_to_the_valid_length_and_what_follows_is_zeros)
     ck_ok(block_write_begin(s, &g));
     ck_assert_uint_ne(presence_of(s, 5, 0).generation, generation); /* readers by descriptor hear of the cut */
     ck_ok(check_as(s, k, base, 0, MIB + 1000));
-    char got[4096], zeros[4096] = {0};
+    char got[4096], zeros[4096] = {};
     ck_assert_int_eq(block_read(s, &k, MIB + 1000, got, 100), 0);
     ck_assert_uint_eq(test_disk_bytes(), MIB + 4096);
     g = grant_of(5, 0, 3, 2, MIB + 1000); /* longer again: zeros, not the old bytes, and not the base */
@@ -287,8 +287,8 @@ TEST(block_write_truncates_to_the_valid_length_and_what_follows_is_zeros)
 /* What is charged for data that is nowhere else. */
 static uint64_t dirty_of(struct block_store *s)
 {
-    struct block_cursor cursor = {0};
-    struct block_unevictable unevictable = {0};
+    struct block_cursor cursor = {};
+    struct block_unevictable unevictable = {};
     int n;
     while ((n = block_store_unevictable(s, &cursor, 1, &unevictable)) > 0)
         ;
@@ -378,7 +378,7 @@ TEST(a_truncation_forgets_the_blocks_behind_the_end)
 {
     struct block_store *s = test_new(256 * MIB);
     struct block_info found[8];
-    struct block_cursor cursor = {0};
+    struct block_cursor cursor = {};
     struct block_store_status before, after;
     for (uint32_t i = 0; i < 4; i++) {
         struct block_key k = key_of(5, i, 10 + i);
@@ -397,7 +397,7 @@ TEST(a_truncation_forgets_the_blocks_behind_the_end)
     ck_assert_uint_eq(found[1].index, 1);
     ck_assert_uint_eq(found[2].index, 3);
     ck_ok(block_store_truncate(s, 5, 0, 20));
-    cursor = (struct block_cursor){0};
+    cursor = (struct block_cursor){};
     ck_assert_int_eq(block_store_list(s, &cursor, found, 8), 0);
     block_store_status(s, &after);
     ck_assert_uint_eq(after.used_bytes, 0);
@@ -425,7 +425,7 @@ TEST(block_write_of_a_grant_that_was_given_up_is_damaged_until_the_inode_is_remo
         ck_error(block_write_begin(s, &before), -CV_DATA_DAMAGED);
         ck_error(block_write_begin(s, &later), -CV_DATA_DAMAGED);
         ck_error(write_pattern(s, g.key, 9, 0, 100), -CV_DATA_DAMAGED);
-        struct block_cursor c = {0};
+        struct block_cursor c = {};
         struct block_info info;
         ck_assert_int_eq(block_store_list(s, &c, &info, 1), 1);
         ck_assert(info.lost && info.dirty && info.epoch == 9);

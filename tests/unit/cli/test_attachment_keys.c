@@ -54,19 +54,19 @@ TEST(the_environment_fills_what_is_missing_but_never_half_a_pair_of_keys)
     setenv("AWS_SESSION_TOKEN", "env-token", 1);
     setenv("AWS_DEFAULT_REGION", "default", 1);
     setenv("AWS_REGION", "preferred", 1);
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     ck_assert_int_eq(attachment_keys_find(&p, why, sizeof(why)), 0);
     expect(&p, "access_key", "env-key");
     expect(&p, "secret_key", "env-secret");
     expect(&p, "session_token", "env-token");
     expect(&p, "region", "preferred");
-    struct attachment_params q cleanup(attachment_params_fini) = {0};
+    struct attachment_params q cleanup(attachment_params_fini) = {};
     give(&q, "access_key=mine");
     ck_assert_int_eq(attachment_keys_find(&q, why, sizeof(why)), 0);
     expect(&q, "access_key", "mine");
     expect(&q, "secret_key", NULL);
     expect(&q, "session_token", NULL);
-    struct attachment_params n cleanup(attachment_params_fini) = {0};
+    struct attachment_params n cleanup(attachment_params_fini) = {};
     give(&n, "credentials=none");
     ck_assert_int_eq(attachment_keys_find(&n, why, sizeof(why)), 0);
     expect(&n, "access_key", NULL);
@@ -78,23 +78,23 @@ TEST(keys_of_a_profile_come_behind_those_of_the_environment_unless_it_is_named)
     use_config("[default]\naws_access_key_id=D\naws_secret_access_key=DS\nregion=dr\n"
                "[profile other]\naws_access_key_id=O\naws_secret_access_key=OS\naws_session_token=OT\n"
                "endpoint_url=http://o\nregion=or\n");
-    struct attachment_params d cleanup(attachment_params_fini) = {0};
+    struct attachment_params d cleanup(attachment_params_fini) = {};
     ck_assert_int_eq(attachment_keys_find(&d, why, sizeof(why)), 0);
     expect(&d, "access_key", "D");
     expect(&d, "region", "dr");
     setenv("AWS_PROFILE", "other", 1);
-    struct attachment_params o cleanup(attachment_params_fini) = {0};
+    struct attachment_params o cleanup(attachment_params_fini) = {};
     ck_assert_int_eq(attachment_keys_find(&o, why, sizeof(why)), 0);
     expect(&o, "session_token", "OT");
     expect(&o, "endpoint", "http://o");
     setenv("AWS_ACCESS_KEY_ID", "E", 1);
     setenv("AWS_SECRET_ACCESS_KEY", "ES", 1);
-    struct attachment_params e cleanup(attachment_params_fini) = {0};
+    struct attachment_params e cleanup(attachment_params_fini) = {};
     ck_assert_int_eq(attachment_keys_find(&e, why, sizeof(why)), 0);
     expect(&e, "access_key", "E");
     expect(&e, "session_token", NULL);
     expect(&e, "endpoint", "http://o");
-    struct attachment_params n cleanup(attachment_params_fini) = {0};
+    struct attachment_params n cleanup(attachment_params_fini) = {};
     give(&n, "profile=other");
     ck_assert_int_eq(attachment_keys_find(&n, why, sizeof(why)), 0);
     expect(&n, "access_key", "O");
@@ -108,12 +108,12 @@ TEST(what_has_to_be_renewed_is_left_to_the_hosts_that_use_it)
 {
     clear();
     use_config("[default]\ncredential_process = give\n[profile role]\nrole_arn=r\nweb_identity_token_file=/t\n");
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     ck_assert_int_eq(attachment_keys_find(&p, why, sizeof(why)), 0);
     expect(&p, "credentials", "profile");
     expect(&p, "profile", "default");
     expect(&p, "access_key", NULL);
-    struct attachment_params r cleanup(attachment_params_fini) = {0};
+    struct attachment_params r cleanup(attachment_params_fini) = {};
     give(&r, "profile=role");
     ck_assert_int_eq(attachment_keys_find(&r, why, sizeof(why)), 0);
     expect(&r, "credentials", "profile");
@@ -121,7 +121,7 @@ TEST(what_has_to_be_renewed_is_left_to_the_hosts_that_use_it)
     clear();
     setenv("AWS_ROLE_ARN", "r", 1);
     setenv("AWS_WEB_IDENTITY_TOKEN_FILE", "/t", 1);
-    struct attachment_params w cleanup(attachment_params_fini) = {0};
+    struct attachment_params w cleanup(attachment_params_fini) = {};
     ck_assert_int_eq(attachment_keys_find(&w, why, sizeof(why)), 0);
     expect(&w, "credentials", "web-identity");
 }
@@ -129,7 +129,7 @@ TEST(what_has_to_be_renewed_is_left_to_the_hosts_that_use_it)
 TEST(a_profile_that_is_named_has_to_be_there_and_to_be_of_use)
 {
     clear();
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     ck_assert_int_eq(attachment_keys_find(&p, why, sizeof(why)), 0);
     ck_assert_uint_eq(p.n, 0); /* nobody has keys: requests are not signed */
     setenv("AWS_PROFILE", "nobody", 1);
@@ -151,7 +151,7 @@ static int find_with(const char *config, struct attachment_params *p)
 
 TEST(keys_beside_a_role_a_process_or_a_sign_on_are_not_taken_in_their_place)
 {
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     clear();
     ck_assert_int_eq(find_with("[default]\n" KEYS "role_arn=r\nsource_profile=default\n", &p), 0);
     expect(&p, "credentials", "profile");
@@ -168,7 +168,7 @@ TEST(keys_beside_a_role_a_process_or_a_sign_on_are_not_taken_in_their_place)
 
 TEST(the_files_are_read_as_the_aws_command_reads_them)
 {
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     clear();
     ck_assert_int_eq(find_with("[DEFAULT]\nregion=all\nendpoint_url=http://no\n[default]\nAWS_ACCESS_KEY_ID: K\n"
                                "aws_secret_access_key=S\nservices=own\ns3 =\n  addressing_style = virtual\n"

@@ -13,7 +13,7 @@ static char why[512];
 
 TEST(the_first_setting_of_a_name_counts)
 {
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     ck_assert_int_eq(attachment_params_add(&p, "s3", "region=eu-west-1", "--param", why, sizeof(why)), 0);
     ck_assert_int_eq(attachment_params_add(&p, "s3", "region=mars", "--param", why, sizeof(why)), 0);
     ck_assert_str_eq(attachment_params_value(&p, "region"), "eu-west-1");
@@ -24,7 +24,7 @@ TEST(the_first_setting_of_a_name_counts)
 
 TEST(unknown_names_are_refused_with_what_is_near_and_without_their_values)
 {
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     ck_assert_int_eq(attachment_params_add(&p, "s3", "secretkey=hunter2", "--param", why, sizeof(why)), -EINVAL);
     ck_assert_str_eq(why, "s3:// has no parameter 'secretkey', did you mean 'secret_key'?");
     ck_assert_int_eq(attachment_params_add(&p, "s3", "hunter2", "--param", why, sizeof(why)), -EINVAL);
@@ -40,7 +40,7 @@ TEST(unknown_names_are_refused_with_what_is_near_and_without_their_values)
 TEST(a_file_others_can_read_is_refused)
 {
     char path[4096];
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     snprintf(path, sizeof(path), "%s/params", unit_tempdir());
     int fd cleanup(closep) = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     static const char text[] = "# of the test bucket\n\n  access_key=ada\nsecret_key=s=e c\r\nsesion_token=x\n";
@@ -71,7 +71,7 @@ static int read_saved(const void *bytes, size_t n, struct attachment_params *p)
 
 TEST(files_are_read_as_people_save_them)
 {
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     static const char *const same[] = {
         "region=eu\nsecret_key=a/b+c=\n",
         "\xef\xbb\xbfregion=eu\r\nsecret_key=a/b+c=",
@@ -103,7 +103,7 @@ TEST(files_are_read_as_people_save_them)
 
 TEST(mistakes_in_a_file_are_named_without_its_secrets)
 {
-    struct attachment_params p cleanup(attachment_params_fini) = {0};
+    struct attachment_params p cleanup(attachment_params_fini) = {};
     static const struct {
         const char *text, *says;
     } wrong[] = {

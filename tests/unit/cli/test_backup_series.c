@@ -14,7 +14,7 @@ static uint64_t last_index;
 /* As a schedule does it. Returns its entry in the log. */
 static uint64_t back_up(struct backup_series *s, uint64_t day, uint64_t hour, uint32_t incarnation)
 {
-    struct backup_series listed = {0};
+    struct backup_series listed = {};
     struct backup_entry fresh = {.index = ++last_index, .incarnation = incarnation, .kept = true};
     const char *newest;
     backup_name((struct uuid){{1}}, (day * 24 + hour) * HOUR_MS * NS_PER_MS, fresh.name);
@@ -46,7 +46,7 @@ static bool is_kept(const struct backup_series *s, uint64_t index)
 
 TEST(a_backup_from_the_future_is_not_the_newest_and_expires)
 {
-    struct backup_series s cleanup(backup_series_fini) = {0};
+    struct backup_series s cleanup(backup_series_fini) = {};
     const uint64_t future = back_up(&s, TODAY + 365, 0, 1);
     for (uint64_t day = 0; day < 70; day++)
         back_up(&s, TODAY + day, 0, 1);
@@ -57,7 +57,7 @@ TEST(a_clock_that_is_wrong_every_other_hour_costs_one_daily_backup)
 {
     static const uint64_t wrong_days[] = {TODAY + 365, 0};
     for (size_t w = 0; w < array_size(wrong_days); w++) {
-        struct backup_series s cleanup(backup_series_fini) = {0};
+        struct backup_series s cleanup(backup_series_fini) = {};
         uint64_t daily[7];
         for (uint64_t day = 0; day < array_size(daily); day++)
             daily[day] = back_up(&s, TODAY - 6 + day, 0, 1);
@@ -70,7 +70,7 @@ TEST(a_clock_that_is_wrong_every_other_hour_costs_one_daily_backup)
 
 TEST(a_restored_cluster_makes_newer_backups_though_its_log_is_shorter)
 {
-    struct backup_series s cleanup(backup_series_fini) = {0};
+    struct backup_series s cleanup(backup_series_fini) = {};
     last_index = 1000;
     back_up(&s, TODAY + 1, 0, 1);
     last_index = 10;

@@ -6,7 +6,7 @@
 
 static void expect(const struct buf *before, const char *what, uint32_t percent)
 {
-    struct buf after cleanup(buf_fini) = {0};
+    struct buf after cleanup(buf_fini) = {};
     bench_usage_read(".", &after);
     const struct bench_limit limit = bench_limit_find(before, &after, 10 * NS_PER_S);
     ck_assert_str_eq(limit.what, what);
@@ -15,7 +15,7 @@ static void expect(const struct buf *before, const char *what, uint32_t percent)
 
 TEST(the_limit_is_the_disk_interface_or_thread_that_was_busiest_during_the_test)
 {
-    struct buf before cleanup(buf_fini) = {0};
+    struct buf before cleanup(buf_fini) = {};
     ck_ok(chdir(unit_tempdir()));
     put("sys/block/nvme0n1/stat", " 1 2 3 4 5 6 7 8 9 50000 11\n");
     put("sys/class/net/eth0/speed", "100000\n");

@@ -9,7 +9,7 @@ TEST(id_counts_agree_with_an_array_in_lists_and_bitmaps)
     static const uint32_t of_chunk[] = {CHUNK, 4097, 4096, 1};
     static uint8_t counts[IDS];
     const uint64_t first = 1ull << 40;
-    struct id_counts c = {0};
+    struct id_counts c = {};
     for (uint32_t round = 1; round <= 3; round++)
         for (uint64_t i = 0; i < IDS; i++) {
             const uint32_t id = (IDS - 1 - i * STRIDE) % IDS;

@@ -27,7 +27,7 @@ TEST(a_long_command_line_is_seen_whole)
 {
     char shell[] = "sh", option[] = "-c", script[] = "kill -STOP $$", word[500] = "";
     char *argv[ARGUMENTS + 1] = {shell, option, script};
-    struct child c = {0};
+    struct child c = {};
     memset(word, 'x', sizeof(word) - 1);
     for (int i = 3; i < ARGUMENTS; i++)
         argv[i] = word;

@@ -28,7 +28,7 @@ static const struct progress_view half = {
 static const char *line(const struct progress_view *v, enum progress_form form, unsigned width, bool colour, bool utf8)
 {
     static char text[1024];
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     ck_assert_int_eq(progress_render(v, form, &(struct progress_style){width, colour, utf8}, &b), 0);
     ck_assert_uint_lt(b.n, sizeof(text));
     memcpy(text, b.p, b.n);

@@ -57,7 +57,7 @@ TEST(a_full_history_keeps_its_ten_minutes_in_longer_steps)
 
 TEST(a_name_stays_one_argument)
 {
-    struct buf words cleanup(buf_fini) = {0}, line cleanup(buf_fini) = {0};
+    struct buf words cleanup(buf_fini) = {}, line cleanup(buf_fini) = {};
     rows_add(&rows, ROW_HOT);
     rows_text(&rows, F_path, TEXT("/a b'$(c){id}\0--force"));
     ck_ok(top_command(&(struct cli){.dir = "/x"}, "free :{path}", row_first(rows_bytes(&rows), ROW_HOT), &words));
@@ -101,7 +101,7 @@ static bool is_clean(const struct canvas *c)
 TEST_TIMEOUT(any_key_at_any_size_gives_a_clean_screen, 60)
 {
     static const char keys[] = "12345678<>i/\\n[]{}+- ?qw\033\033\033\xe5";
-    struct canvas c cleanup(canvas_fini) = {0};
+    struct canvas c cleanup(canvas_fini) = {};
     struct prng p = {1};
     ck_assert(setlocale(LC_CTYPE, "C.UTF-8"));
     for (int v = 0; v < VIEWS; v++)

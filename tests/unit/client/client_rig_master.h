@@ -102,7 +102,7 @@ static inline void rig_grant(struct rig *g, struct rpc_request *q)
         atomic_store(&g->held_grant, q);
         return;
     }
-    struct buf list = {0};
+    struct buf list = {};
     uint8_t replicas[RIG_BLOCKS][16];
     struct msg_write_grant_response a = {.attr = rig_attr(g, m.inode),
                                          .layout = rig_layout(g, f, m.first_block, m.count, &list, replicas)};
@@ -184,7 +184,7 @@ static inline void rig_mark(struct rig *g, struct rpc_request *q)
 {
     struct msg_replica_stale m;
     struct rec_stale_block named;
-    struct buf list = {0};
+    struct buf list = {};
     uint8_t replicas[RIG_BLOCKS][16];
     ck_assert_int_eq(msg_replica_stale_decode(q->body, q->header.body_len, &m), 0);
     ck_assert(g->marks && m.blocks.count == 1 && wire_list_next(rec_stale_block_desc(), &m.blocks, &named));
@@ -228,7 +228,7 @@ static inline void rig_setattr(struct rig *g, struct rpc_request *q)
     struct msg_setattr m;
     ck_assert_int_eq(msg_setattr_decode(q->body, q->header.body_len, &m), 0);
     struct rig_file *f = rig_file(g, m.inode);
-    struct buf list = {0};
+    struct buf list = {};
     uint8_t replicas[RIG_BLOCKS][16];
     struct msg_setattr_response a = {.lease_ms = 1000};
     if (m.valid & SETATTR_SIZE) {
@@ -245,7 +245,7 @@ static inline void rig_setattr(struct rig *g, struct rpc_request *q)
 
 static inline void rig_layout_request(struct rig *g, struct rpc_request *q)
 {
-    struct buf list = {0};
+    struct buf list = {};
     uint8_t replicas[RIG_BLOCKS][16];
     if (q->header.type == MSG_layout) {
         struct msg_layout m;
@@ -275,7 +275,7 @@ static inline void rig_layout_request(struct rig *g, struct rpc_request *q)
 
 static inline void rig_workers(struct rig *g, struct rpc_request *q)
 {
-    struct buf list = {0};
+    struct buf list = {};
     for (unsigned i = 0; i < g->worker_count; i++) {
         struct rig_worker *w = &g->workers[i];
         struct rec_worker r = {.worker = w->id, .in = !w->out, .up = !w->dead, .weight = 1, .address = text_of(w->tcp)};
@@ -294,7 +294,7 @@ static inline void rig_workers(struct rig *g, struct rpc_request *q)
 static inline void rig_reassert(struct rig *g, struct rpc_request *q)
 {
     struct msg_reassert m;
-    struct buf results = {0};
+    struct buf results = {};
     ck_assert_int_eq(msg_reassert_decode(q->body, q->header.body_len, &m), 0);
     rec_for_each (held_handle, h, &m.handles) {
         uint8_t code[4];

@@ -148,7 +148,7 @@ static void move_message(struct world *w, struct mount *m)
         delegation_on_response(m->own, &a, w->now_ns);
         buf_fini(&m->older);
         m->older = m->message;
-        m->message = (struct buf){0};
+        m->message = (struct buf){};
         m->response.n = 0;
     }
 }
@@ -178,7 +178,7 @@ static void fail_over(struct world *w)
 static enum delegation_verdict ask_mount(struct world *w, struct mount *m, struct delegation_request *q,
                                          const void *message, union meta_response *ret)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     ck_ok(wire_encode(message_desc(q->type), message, &body));
     q->body = (struct text){(const char *)body.p, (uint32_t)body.n};
     q->now_ns = q->wall_ns = w->now_ns;

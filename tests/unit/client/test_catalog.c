@@ -31,7 +31,7 @@ static struct wire_list fresh_for_a_minute(struct buf *b)
 
 static void put_page(struct client_catalog *c, uint64_t page, uint64_t stamp, uint64_t now_ns)
 {
-    struct buf entries cleanup(buf_fini) = {0}, directories cleanup(buf_fini) = {0};
+    struct buf entries cleanup(buf_fini) = {}, directories cleanup(buf_fini) = {};
     for (uint64_t i = page * PAGE; i < (page + 1) * PAGE; i++) {
         const struct rec_catalog_entry e = {.attr = {.inode = i,
                                                      .mode = S_IFREG,
@@ -113,7 +113,7 @@ TEST(a_notice_outdates_one_entry_also_if_it_overtakes_the_page)
 TEST(names_end_with_their_directory_unless_one_renewal_prolongs_all)
 {
     struct client_catalog *c = client_catalog_new(UINT64_MAX);
-    struct buf uses cleanup(buf_fini) = {0}, list cleanup(buf_fini) = {0};
+    struct buf uses cleanup(buf_fini) = {}, list cleanup(buf_fini) = {};
     renewals = 0;
     put_page(c, 1, 1, 0);
     ck_assert(count_known(c, 1, SECOND(47)) == PAGE && renewals == 0);
@@ -174,7 +174,7 @@ TEST(a_full_catalog_keeps_the_latest_singles_until_a_notice_which_may_overtake_t
 {
     struct client_catalog *c = client_catalog_new(0);
     struct catalog_file file;
-    struct buf record cleanup(buf_fini) = {0};
+    struct buf record cleanup(buf_fini) = {};
     ck_assert_int_eq(bounds_lower("client_catalog_singles=2"), 0);
     ck_assert(keeps_single(c, 1, 5) && keeps_single(c, 2, 5) && keeps_single(c, 3, 5));
     ck_assert(!client_catalog_find(c, 1, 0, &file) && client_catalog_find(c, 2, 0, &file));
@@ -192,7 +192,7 @@ TEST(a_page_that_brings_nothing_is_fetched_ever_more_rarely)
     unsigned fetches = 0;
     for (unsigned i = 0; i < 10000; i++)
         if (client_catalog_missed(c, PAGE, 0, 0) == 1) {
-            client_catalog_put_page(c, PAGE, &(struct msg_catalog_page_response){0}, 0);
+            client_catalog_put_page(c, PAGE, &(struct msg_catalog_page_response){}, 0);
             client_catalog_learn(c, PAGE, 0, true);
             fetches++;
         }
@@ -202,7 +202,7 @@ TEST(a_page_that_brings_nothing_is_fetched_ever_more_rarely)
 
 static void put_entry(struct client_catalog *c, struct rec_catalog_entry e, uint32_t attachment, uint64_t stamp)
 {
-    struct buf entries cleanup(buf_fini) = {0}, directories cleanup(buf_fini) = {0};
+    struct buf entries cleanup(buf_fini) = {}, directories cleanup(buf_fini) = {};
     e.parent = DIRECTORY;
     e.name = name_of(e.attr.inode);
     e.attr.mode = S_IFREG;
@@ -252,14 +252,14 @@ TEST(a_name_that_a_head_has_found_serves_only_those_who_open_it)
     put_entry(c, (struct rec_catalog_entry){.attr = {.inode = PAGE, .flags = ATTR_UNCHECKED}}, 1, 1);
     const struct text name = name_of(PAGE);
     struct curvine_request q = {.op = CURVINE_LOOKUP, .inode = DIRECTORY, .name = {name.p, name.n}};
-    ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
+    ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){}));
     q.flags = CLIENT_LOOKUP_FOR_OPEN;
-    ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
+    ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){}));
     q.flags = 0;
     client_catalog_learn(c, PAGE, ATTR_UNCHECKED, true);
-    ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
+    ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){}));
     client_catalog_learn(c, PAGE, 0, false);
-    ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}) && !q.attr.flags);
+    ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){}) && !q.attr.flags);
     client_catalog_free(c);
 }
 

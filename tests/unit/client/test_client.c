@@ -129,7 +129,7 @@ static int answer_held_opens(void *arg)
 static void on_readdir(struct rpc_request *q)
 {
     struct msg_readdir in;
-    struct buf b = {0};
+    struct buf b = {};
     ck_assert_int_eq(msg_readdir_decode(q->body, q->header.body_len, &in), 0);
     bool second = in.after.n > 0;
     for (uint64_t i = 0; i < 3; i++) {
@@ -157,7 +157,7 @@ static void on_walk(struct master *m, struct rpc_request *q)
         {"l", "d", 12, S_IFLNK},       {"abs", "/d/f", 13, S_IFLNK}, {"loop", "loop", 14, S_IFLNK},
         {"d/up", "../d", 15, S_IFLNK},
     };
-    struct msg_walk_response a = {0};
+    struct msg_walk_response a = {};
     int r = -ENOENT;
     for (size_t i = 0; i < array_size(nodes); i++) {
         struct text p = text_of(nodes[i].path);
@@ -401,7 +401,7 @@ TEST(a_master_that_comes_back_finds_its_calls_waiting)
     close_both();
 }
 
-/* ---- several masters ------------------------------------------------------------------------------------------------- */
+/* ---- several masters -------------------------------------------------------------------------------------------- */
 
 static struct master second;
 
@@ -469,7 +469,7 @@ TEST(nobody_there_is_an_error_at_the_deadline)
     ck_assert_int_eq(curvine_open(&(struct curvine_options){.masters = "", .timeout_ms = 100}, &none), -EINVAL);
 }
 
-/* ---- many at once ---------------------------------------------------------------------------------------------------- */
+/* ---- many at once ----------------------------------------------------------------------------------------------- */
 
 #define MANY 200
 static struct curvine_request many[MANY];
@@ -497,7 +497,7 @@ TEST(more_mutations_than_slots_wait_for_a_slot)
     close_both();
 }
 
-/* ---- by path ------------------------------------------------------------------------------------------------------------ */
+/* ---- by path ---------------------------------------------------------------------------------------------------- */
 
 static int count_entry(const struct curvine_dirent *e, void *arg)
 {

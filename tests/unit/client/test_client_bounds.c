@@ -192,7 +192,7 @@ TEST(a_reader_of_another_host_has_the_owner_fetch_in_sixteenths_of_its_window)
     end_file(cv, f);
 }
 
-/* ---- threads, and workers that break connections ----------------------------------------------------------------------------- */
+/* ---- threads, and workers that break connections ---------------------------------------------------------------- */
 
 #define PLAYERS 4
 #ifndef STEPS

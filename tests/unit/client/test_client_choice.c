@@ -147,7 +147,7 @@ TEST(a_slow_worker_loses_its_reader_until_it_has_recovered)
 /* A job's readers all queue at a slow worker, so no new read may show that it is still slow. */
 TEST(reads_that_were_sent_together_and_end_one_by_one_show_a_slow_worker)
 {
-    const struct msg_block_read read = {0};
+    const struct msg_block_read read = {};
     const struct msg_block_read_response answer = {.flags = BLOCK_AT_HAND};
     rig_start(&rig, 3, 1, false);
     open_file();
@@ -186,7 +186,7 @@ static _Atomic unsigned generation;
 /* The real worker is the last of the last map. */
 static void answer_new_workers(struct rpc_request *q)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     const unsigned now = generation;
     for (unsigned i = 0; i < PER_MAP; i++) {
         const bool real = now == MAPS && i == PER_MAP - 1;

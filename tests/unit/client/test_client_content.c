@@ -94,7 +94,7 @@ TEST(pieces_show_content_where_it_lies)
     end_file(cv, f);
 }
 
-/* ---- writing -------------------------------------------------------------------------------------------------------------- */
+/* ---- writing ---------------------------------------------------------------------------------------------------- */
 
 TEST(a_small_file_costs_one_message_at_close)
 {
@@ -273,7 +273,7 @@ TEST(writes_append_behind_one_another)
     rig_stop(&rig);
 }
 
-/* ---- threads -------------------------------------------------------------------------------------------------------------------- */
+/* ---- threads ---------------------------------------------------------------------------------------------------- */
 
 struct worker_thread {
     struct curvine_file *f;
@@ -287,7 +287,7 @@ static void *write_and_read(void *arg)
 {
     struct worker_thread *t = arg;
     struct prng r = {t->number + 1};
-    uint8_t bytes[16384], back[16384], last[64] = {0};
+    uint8_t bytes[16384], back[16384], last[64] = {};
     for (int i = 0; i < 300; i++) {
         unsigned place = prng_below(&r, 64);
         uint64_t at = ((uint64_t)place * THREADS + t->number) * sizeof(bytes);
@@ -327,7 +327,7 @@ TEST_TIMEOUT(threads_write_and_read_one_file, 60)
     }
 }
 
-/* ---- memory shared with a worker of this host --------------------------------------------------------------------------- */
+/* ---- memory shared with a worker of this host ------------------------------------------------------------------- */
 
 #define SHARED_BYTES (2 * RIG_BLOCK)
 

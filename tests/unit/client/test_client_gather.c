@@ -209,7 +209,7 @@ TEST(large_pieces_wait_for_a_slot_and_none_goes_through_the_socket)
 TEST(a_silent_worker_holds_up_neither_a_writer_nor_its_close_beyond_their_deadlines)
 {
     struct curvine_file *f = begin(O_RDWR, UINT32_MAX);
-    struct curvine_request q = {0};
+    struct curvine_request q = {};
     worker->hold_write = true;
     ck_ok(put(f, 0, MIB));
     wait_held_by(&worker->held_write);

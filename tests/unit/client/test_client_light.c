@@ -42,7 +42,7 @@ static struct curvine_file *open_light(void)
             .attr = {.inode = RIG_FIRST_INODE, .size = BYTES, .version = 7, .mode = S_IFREG},
             .layout = {.base_version = 7, .base_bytes = BYTES, .block_shift = RIG_SHIFT, .flags = LAYOUT_READ_ONLY},
             .opened_ns = clock_ns()};
-        struct curvine_file *f = client_light_open(cv, &o, client_light_stamp(cv, RIG_FIRST_INODE), &(struct buf){0});
+        struct curvine_file *f = client_light_open(cv, &o, client_light_stamp(cv, RIG_FIRST_INODE), &(struct buf){});
         if (f)
             return f;
         if (clock_ns() > until_ns)
@@ -182,7 +182,7 @@ static int blame_in_map(void *owner)
 static int blame_here(void *owner)
 {
     struct client_worker_map *m = client_worker_map_get(cv->content);
-    client_pace_give_up(client_worker_map_find(m, ((struct rig_worker *)owner)->id), &(struct msg_block_read){0},
+    client_pace_give_up(client_worker_map_find(m, ((struct rig_worker *)owner)->id), &(struct msg_block_read){},
                         OUTCOME_SLOW);
     client_worker_map_unref(m);
     return 0;
@@ -453,7 +453,7 @@ static _Atomic unsigned handleless_opens;
 
 static void send_recall(struct rpc_peer *peer)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     const uint64_t place = RIG_FIRST_INODE % CATALOG_GROUP_INODES;
     const struct rec_notice recall = {.kind = NOTICE_CATALOG_RECALL,
                                       .stamp = SINGLE_STAMP + 1,
@@ -467,7 +467,7 @@ static void send_recall(struct rpc_peer *peer)
 
 static bool grants_singles(struct rpc_request *q)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     struct msg_open m;
     if (q->header.type == MSG_session_renew) {
         const struct msg_session_renew_response a = {

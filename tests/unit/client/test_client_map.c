@@ -7,7 +7,7 @@
 
 static void answer_map(struct rpc_request *q)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct msg_workers m;
     ck_ok(msg_workers_decode(q->body, q->header.body_len, &m));
     table_answer(&m, &body);

@@ -68,7 +68,7 @@ static void expect_part(uint64_t offset)
 
 static int lose_volume(void *arg)
 {
-    rig.workers[0].blocks[0][0] = (struct rig_block){0};
+    rig.workers[0].blocks[0][0] = (struct rig_block){};
     return 0;
 }
 
@@ -177,7 +177,7 @@ static int store_held(void *arg)
 static int answer_held(void *arg)
 {
     rpc_respond(atomic_exchange(&rig.workers[0].held_write, NULL), 0, 0, msg_block_write_response_desc(),
-                &(struct msg_block_write_response){0});
+                &(struct msg_block_write_response){});
     return 0;
 }
 

@@ -143,7 +143,7 @@ static union meta_message message_of(const struct user *u, enum side side, struc
                                     SETATTR_MTIME | SETATTR_MTIME_NOW};
     const struct text acl = TEXT("\2\0\0\0\1\0\7\0\0\0\0\0\4\0\5\0\0\0\0\0\40\0\1\0\0\0\0\0");
     const struct text name = {&"abcd"[u->x % 4], 1}, other = {&"abcd"[u->y % 4], 1};
-    const struct rec_op_head h = {0};
+    const struct rec_op_head h = {};
     uint64_t a = u->a->inode[side], b = u->b->inode[side], handle = u->file->handle[side];
     uint32_t mode = modes[u->y % array_size(modes)];
 #define MESSAGE(type, ...)                                                                                             \
@@ -211,7 +211,7 @@ static bool same_answer(uint16_t type, const union meta_response *a, const union
 
 static void sweep(struct sim *s, const struct file *f)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     struct rig *g = &s->w.rigs[REAL];
     const struct rec_held_block b = {
         .inode = f->thing->inode[REAL], .index = f->block, .version = f->epoch[REAL], .epoch = f->epoch[REAL]};
@@ -283,13 +283,13 @@ static bool is_usable(struct sim *s, const struct user *u, const struct thing *t
 static void move_request(struct sim *s, struct mount *m, struct user *u)
 {
     struct world *w = &s->w;
-    struct buf real cleanup(buf_fini) = {0}, witness cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct buf real cleanup(buf_fini) = {}, witness cleanup(buf_fini) = {}, body cleanup(buf_fini) = {};
     while (!u->type || !is_usable(s, u, u->a) || !is_usable(s, u, u->b))
         choose(s, u);
     union meta_message messages[SIDES] = {message_of(u, REAL, &real), message_of(u, WITNESS, &witness)};
     messages[REAL].head = messages[WITNESS].head = (struct rec_op_head){.uid = u->uid, .gid = u->uid};
     struct delegation_request q = {.type = u->type, .response = &body, .after = u->after};
-    union meta_response early = {0};
+    union meta_response early = {};
     if (!u->passed)
         u->logged_before = delegation_state(m->own).logged;
     enum delegation_verdict verdict = u->passed ? DELEGATION_PASS : ask_mount(w, m, &q, &messages[REAL], &early);
@@ -338,7 +338,7 @@ static void drain(struct world *w, struct mount *m)
 /* rig_crash() leaves the sessions untold, so nothing is purged before this. */
 static void reassert_files(struct sim *s, struct mount *m, const struct user *u)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     uint32_t count = 0;
     for (const struct file *f = u->files; f < u->files + FILES; f++)
         if (f->thing)

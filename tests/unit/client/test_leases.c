@@ -184,7 +184,7 @@ static void execute(struct host *h, uint64_t directory, unsigned name, bool chan
 static void forget(struct request *q)
 {
     buf_fini(&q->ticket.called);
-    *q = (struct request){0};
+    *q = (struct request){};
 }
 
 static void answer(struct request *q)
@@ -311,7 +311,7 @@ TEST(a_change_waits_until_a_mount_that_missed_its_notice_has_checked_its_open_fi
 {
     for (int new_leader = 0; new_leader < 2; new_leader++) {
         struct leases t;
-        struct lease_barrier ticket = {0};
+        struct lease_barrier ticket = {};
         struct lease_change c = {.notice = {.kind = NOTICE_INODE, .inode = 7}, .barrier = &ticket, .now_ns = 1};
         char lines[2];
         ck_ok(leases_init(&t, LEASE_MS, send_nothing));
@@ -400,7 +400,7 @@ static void change(uint64_t session, const char *name, struct lease_barrier tick
 
 static void create_name(const char *name)
 {
-    change(MAKER, name, (struct lease_barrier){0});
+    change(MAKER, name, (struct lease_barrier){});
 }
 
 static void remove_name(const char *name)
@@ -448,7 +448,7 @@ TEST(removals_in_a_shared_hot_directory_cost_few_notices_and_wait_once)
     ck_ok(bounds_lower("meta_hot_notices=100"));
     begin_job();
     for (uint64_t s = 1; s <= MOUNTS; s++)
-        leases_grant(&w.table, &(struct lease_barrier){0}, s, lease_on_names(JOB), w.now_ns);
+        leases_grant(&w.table, &(struct lease_barrier){}, s, lease_on_names(JOB), w.now_ns);
     create_name("first");
     acknowledge_all();
     for (uint64_t s = 1; s <= MOUNTS; s++) {

@@ -56,7 +56,7 @@ TEST(a_url_finds_the_attachment_that_covers_it)
         {"cos://pond/x"},
         {"s3a://pond/a/x", CURVINE_ROUTE_CACHE, "/r/a/x"},
     };
-    struct buf rows = {0};
+    struct buf rows = {};
     for (size_t i = 0; i < array_size(attached); i++) {
         const struct rec_attachment a = {.path = text_of(attached[i][0]),
                                          .uri = text_of(attached[i][1]),
@@ -66,7 +66,7 @@ TEST(a_url_finds_the_attachment_that_covers_it)
     }
     const struct wire_list list = wire_list_of(&rows, array_size(attached));
     for (size_t i = 0; i < array_size(cases); i++) {
-        struct curvine_place place = {0};
+        struct curvine_place place = {};
         ck_assert_msg(url_route(&list, NULL, cases[i].url, &place) == cases[i].route, "%s", cases[i].url);
         ck_assert_str_eq(place.path, cases[i].path ?: "");
     }
@@ -103,12 +103,12 @@ TEST(mode_fs_is_found_from_above_and_beyond_the_subtree)
         {"az://box@acme/x", -CV_OUTSIDE_SUBTREE, ""},
         {"az://box@other/x", 0, ""},
     };
-    struct buf rows cleanup(buf_fini) = {0};
+    struct buf rows cleanup(buf_fini) = {};
     struct rec_attachment a = {
         .path = TEXT("/fs"), .uri = TEXT("s3://lake/our/out"), .flags = ATTACHMENT_WRITEBACK, .mode = ATTACHMENT_FS};
     ck_assert_int_eq(rec_attachment_append(&rows, &a), 0);
     for (size_t i = 0; i < array_size(hidden); i++) {
-        struct buf uri cleanup(buf_fini) = {0};
+        struct buf uri cleanup(buf_fini) = {};
         ck_assert_int_eq(url_hide(text_of(hidden[i]), &uri), 0);
         a.path = TEXT("");
         a.uri = (struct text){(const char *)uri.p, (uint32_t)uri.n};
@@ -118,7 +118,7 @@ TEST(mode_fs_is_found_from_above_and_beyond_the_subtree)
     const struct wire_list list = wire_list_of(&rows, 1 + array_size(hidden));
     for (size_t i = 0; i < array_size(cases); i++) {
         struct curvine_place place;
-        struct buf names cleanup(buf_fini) = {0};
+        struct buf names cleanup(buf_fini) = {};
         ck_assert_msg(url_route(&list, NULL, cases[i].url, &place) == cases[i].route, "%s", cases[i].url);
         ck_assert_int_eq(url_below(&list, NULL, cases[i].url, &names) ?: buf_append(&names, "", 1), 0);
         ck_assert_str_eq((const char *)names.p, cases[i].below);
@@ -128,7 +128,7 @@ TEST(mode_fs_is_found_from_above_and_beyond_the_subtree)
 /* A name and its value, twice. */
 static void attach(struct buf *rows, const char *uri, uint8_t mode, const char *const params[4])
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     uint32_t n = 0;
     for (const char *const *p = params; n < 2 && *p; p += 2, n++)
         ck_assert_int_eq(
@@ -239,14 +239,14 @@ TEST(a_bucket_is_known_by_service_account_and_name)
         {SAME, "s3://us-gov-data", "us-gov-data.s3.amazonaws.com", "s3://us-gov-data"},
         {OTHER, "s3://b", "id.eu.r2.cloudflarestorage.com", "r2://b", {"account", "id"}},
     };
-    struct buf wrong cleanup(buf_fini) = {0};
+    struct buf wrong cleanup(buf_fini) = {};
     for (size_t i = 0; i < array_size(cases); i++)
         for (int fs = 0; fs < 2; fs++) {
-            struct buf rows cleanup(buf_fini) = {0};
+            struct buf rows cleanup(buf_fini) = {};
             attach(&rows, cases[i].attached, fs ? ATTACHMENT_FS : ATTACHMENT_CACHE, cases[i].params);
             const struct wire_list list = wire_list_of(&rows, 1);
             const int wanted = fs ? cases[i].route : cases[i].route == SAME ? CURVINE_ROUTE_CACHE : OTHER;
-            if (url_route(&list, cases[i].endpoint, cases[i].url, &(struct curvine_place){0}) != wanted)
+            if (url_route(&list, cases[i].endpoint, cases[i].url, &(struct curvine_place){}) != wanted)
                 ck_assert_int_ge(buf_printf(&wrong, " %zu", i), 0);
         }
     ck_assert_msg(!wrong.n, "rows%.*s", (int)wrong.n, (const char *)wrong.p);
@@ -254,7 +254,7 @@ TEST(a_bucket_is_known_by_service_account_and_name)
 
 TEST(a_job_must_say_which_of_two_services_it_means)
 {
-    struct buf rows cleanup(buf_fini) = {0};
+    struct buf rows cleanup(buf_fini) = {};
     struct curvine_place place;
     attach(&rows, "s3://b", ATTACHMENT_FS, (const char *[4]){"endpoint", "http://one"});
     attach(&rows, "s3://b/d", ATTACHMENT_FS, (const char *[4]){"endpoint", "http://two"});

@@ -35,7 +35,7 @@ static int configure(const char *text, size_t n)
 
 static int document(void)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     int r = options_sample(curvine_sections, &b);
     if (r == 0)
         r = options_help(&worker_section, &b);

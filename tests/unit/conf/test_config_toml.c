@@ -139,7 +139,7 @@ TEST(other_values_never_change_the_addresses)
 {
     struct prng random = {seed()};
     for (uint64_t i = 0; i < amount(2000); i++) {
-        struct buf file cleanup(buf_fini) = {0}, masters cleanup(buf_fini) = {0};
+        struct buf file cleanup(buf_fini) = {}, masters cleanup(buf_fini) = {};
         make_file(&random, &file, &masters);
         const char *found = masters_of((char *)file.p);
         ck_assert_msg(strcmp(found, (char *)masters.p) == 0, "SEED=%" PRIu64 ": %s in\n%s", seed(), found, file.p);
@@ -151,7 +151,7 @@ TEST(a_damaged_file_gives_addresses_or_a_message_without_its_secrets)
     static const char marks[] = "\"'\\[]{}=,.#\n x"; /* the final zero truncates the file */
     struct prng random = {seed()};
     for (uint64_t i = 0; i < amount(4000); i++) {
-        struct buf file cleanup(buf_fini) = {0}, masters cleanup(buf_fini) = {0};
+        struct buf file cleanup(buf_fini) = {}, masters cleanup(buf_fini) = {};
         make_file(&random, &file, &masters);
         for (uint32_t n = 1 + prng_below(&random, 3); n > 0; n--) {
             const uint32_t at = prng_below(&random, (uint32_t)file.n - 1);

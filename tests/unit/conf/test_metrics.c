@@ -39,7 +39,7 @@ static void fill(void *arg, void *gauges)
 static const char *text_of_metrics(struct metrics *m)
 {
     static char said[65536];
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     ck_assert_int_eq(metrics_write_text(m, &out), 0);
     ck_assert_uint_lt(out.n, sizeof(said));
     memcpy(said, out.p, out.n);
@@ -132,7 +132,7 @@ TEST(metrics_as_json_parse_and_hold_the_same_numbers)
     ck_assert_int_eq(metrics_set_gauges(m, &fake_set, fill, NULL), 0);
     counter_add(&a->requests[0], 3);
     histogram_add(&a->read_ns, 8);
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     ck_assert_int_eq(metrics_write_json(m, &out), 0);
     json_t *root = json_loadb((char *)out.p, out.n, 0, NULL);
     ck_assert_ptr_nonnull(root);
@@ -146,7 +146,7 @@ TEST(metrics_as_json_parse_and_hold_the_same_numbers)
 
 TEST(json_strings_escape_what_json_does_not_take)
 {
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     ck_assert_int_eq(json_write_text(&out, "a\"b\\c\n\x01 \xc3\xa4 \xff \xed\xa0\x80 \xf0\x9f\x98\x80 \xc3"), 0);
     ck_assert_int_eq(buf_append(&out, "", 1), 0);
     ck_assert_str_eq((char *)out.p, "\"a\\\"b\\\\c\\u000a\\u0001 \xc3\xa4 \xef\xbf\xbd "

@@ -291,7 +291,7 @@ TEST(a_diff_names_what_changed_and_what_a_reload_is_enough_for)
 {
     struct config *a cleanup(config_free_p) = fresh(), *b cleanup(config_free_p) = fresh();
     ck_assert_int_eq(load(b, "fake:\n  name: nobody\n  hosts: [a:1]\n  rate: 9\nlog: {level: warn}\n"), 0);
-    struct buf said cleanup(buf_fini) = {0};
+    struct buf said cleanup(buf_fini) = {};
     config_diff(a, b, collect, &said);
     ck_assert_int_eq(buf_append(&said, "", 1), 0);
     ck_assert_str_eq((char *)said.p, "fake.hosts fake.rate! log.level! ");
@@ -349,7 +349,7 @@ TEST(all_tables_hold_their_own_defaults)
 
 TEST(the_sample_file_without_its_comment_signs_is_all_defaults)
 {
-    struct buf sample cleanup(buf_fini) = {0};
+    struct buf sample cleanup(buf_fini) = {};
     ck_assert_int_eq(options_sample(curvine_sections, &sample), 0);
     struct config *a cleanup(config_free_p) = NULL, *b cleanup(config_free_p) = NULL;
     ck_assert_int_eq(config_new(curvine_sections, &a), 0);
@@ -363,7 +363,7 @@ TEST(the_sample_file_without_its_comment_signs_is_all_defaults)
             memmove(&sample.p[i + 1], &sample.p[i + 2], sample.n-- - i - 2);
     int r = config_load_text(b, "sample", (char *)sample.p, sample.n);
     ck_assert_msg(r == 0, "%s", config_errors(b));
-    struct buf said cleanup(buf_fini) = {0};
+    struct buf said cleanup(buf_fini) = {};
     config_diff(a, b, collect, &said);
     ck_assert_uint_eq(said.n, 0);
     /* And it did set them: each has an origin in the file. */
@@ -378,7 +378,7 @@ TEST(explain_says_type_range_default_and_how_to_change)
 {
     struct option_ref ref;
     char why[OPTION_MESSAGE_MAX];
-    struct buf said cleanup(buf_fini) = {0};
+    struct buf said cleanup(buf_fini) = {};
     ck_assert_int_eq(config_find(fake_sections, TEXT("fake"), TEXT("rate"), &ref, why), 0);
     ck_assert_int_eq(options_explain(ref, &said), 0);
     ck_assert_int_eq(buf_append(&said, "", 1), 0);

@@ -115,7 +115,7 @@ void curvine_cancel(struct curvine *cv, struct curvine_request *q)
 
 struct uuid client_cluster(const struct curvine *cv)
 {
-    return (struct uuid){0};
+    return (struct uuid){};
 }
 
 void client_closes_set(struct curvine *cv, struct client_closes *c)
@@ -197,7 +197,7 @@ bool client_is_known_searchable(struct curvine *cv, const struct curvine_caller 
 
 struct delegation_state client_delegation_state(struct curvine *cv)
 {
-    return (struct delegation_state){0};
+    return (struct delegation_state){};
 }
 
 void client_listen(struct curvine *cv, struct client_listener *l)
@@ -216,7 +216,7 @@ uint64_t client_waited_for(struct curvine *cv, uint64_t inode, uint64_t since_ns
 
 struct client_light_counts client_light_counts(const struct curvine *cv)
 {
-    return (struct client_light_counts){0};
+    return (struct client_light_counts){};
 }
 
 bool client_may_cite_kernel(const struct curvine *cv)

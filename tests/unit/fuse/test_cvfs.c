@@ -4,7 +4,7 @@
 
 #include "tests/unit/fuse/cvfs_rig.h"
 
-/* ---- FUSE_INIT ------------------------------------------------------------------------------------------------------- */
+/* ---- FUSE_INIT -------------------------------------------------------------------------------------------------- */
 
 TEST(init_takes_only_features_from_the_list)
 {
@@ -41,7 +41,7 @@ TEST(init_refuses_kernels_that_are_too_old)
     ck_assert_int_eq(cvfs_negotiate(&options, &in, 8, 0, &out, &features), -EPROTO);
 }
 
-/* ---- what arrives ------------------------------------------------------------------------------------------------------ */
+/* ---- what arrives ----------------------------------------------------------------------------------------------- */
 
 static bool says_enoent(struct curvine_request *q)
 {
@@ -55,7 +55,7 @@ TEST(unknown_operations_get_enosys)
     start_rig();
     static const uint32_t opcodes[] = {0, 7, FUSE_BMAP, FUSE_POLL, FUSE_COPY_FILE_RANGE, 53, 4096, UINT32_MAX};
     for (size_t i = 0; i < array_size(opcodes); i++) {
-        uint64_t unique = ask(opcodes[i], 1, &(char[64]){0}, 64, NULL, 0);
+        uint64_t unique = ask(opcodes[i], 1, &(char[64]){}, 64, NULL, 0);
         next_reply();
         ck_assert_uint_eq(reply.head.unique, unique);
         ck_assert_int_eq(reply.head.error, -ENOSYS);

@@ -57,7 +57,7 @@ static void look(uint32_t i)
 
 static void begin(uint32_t lease)
 {
-    ahead = (struct cvfs_ahead){0};
+    ahead = (struct cvfs_ahead){};
     cvfs_ahead_init(&ahead);
     asked_alone = asked_pages = 0;
     changed_ns = 0;

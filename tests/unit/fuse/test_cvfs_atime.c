@@ -40,7 +40,7 @@ TEST(a_mount_that_stops_reports_what_was_read)
 {
     enum { INODES = 1000 };
     struct cvfs_atimes a = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
-    const struct option_list none = {0};
+    const struct option_list none = {};
     ck_assert_int_eq(cvfs_atimes_start(&a, NULL, &none, false), 0);
     for (uint64_t i = 1; i <= INODES; i++)
         cvfs_atime_note(&a, i * 7);
@@ -53,7 +53,7 @@ TEST(a_mount_that_stops_reports_what_was_read)
 TEST(what_need_not_move_is_not_noted)
 {
     const uint64_t now = clock_wall_ns(), day = 24 * 3600 * NS_PER_S;
-    struct cvfs_atimes a = {0};
+    struct cvfs_atimes a = {};
     struct curvine_attr attr = {.inode = 5, .atime_ns = now - 10, .mtime_ns = now - 20, .ctime_ns = now - 20};
     ck_assert(!cvfs_atime_moves(&a, &attr, now) && cvfs_atime_moves(&a, &attr, now + day));
     attr.ctime_ns = now - 5;

@@ -221,7 +221,7 @@ TEST(a_request_of_a_killed_process_with_many_groups_ends_at_once)
         (void)setgroups(array_size(groups), groups);
         kill(getpid(), SIGKILL);
     }
-    ck_assert_int_eq(waitid(P_PID, (id_t)pid, &(siginfo_t){0}, WEXITED | WNOWAIT), 0);
+    ck_assert_int_eq(waitid(P_PID, (id_t)pid, &(siginfo_t){}, WEXITED | WNOWAIT), 0);
     until(overtakes(pid));
     waitpid(pid, NULL, 0);
     stop_rig();

@@ -12,7 +12,7 @@
 
 #define TRUNCATION 10 /* the number of its request */
 
-#define UNNAMED ((struct cvfs_call){0})
+#define UNNAMED ((struct cvfs_call){})
 
 static struct cvfs_eof e;
 
@@ -317,7 +317,7 @@ TEST(the_return_of_one_truncation_does_not_prove_that_of_an_overlapping_one)
     send_size(9);
     cvfs_node_truncating(&table, 7, TRUNCATION);
     truncate_to(5, truncator);
-    cvfs_node_truncated(&table, 7, opener, &(struct curvine_attr){0});
+    cvfs_node_truncated(&table, 7, opener, &(struct curvine_attr){});
     cvfs_node_returned(&table, 7, truncator);
     cvfs_node_returned(&table, 7, opener);
     ck_assert(may_lag());

@@ -145,7 +145,7 @@ static bool counts_xattr(struct curvine_request *q)
 
 static void ask_xattr(const char *name, int asked)
 {
-    struct fuse_getxattr_in in = {0};
+    struct fuse_getxattr_in in = {};
     ask(FUSE_GETXATTR, 1234, &in, sizeof(in), name, strlen(name) + 1);
     next_reply();
     ck_assert_int_eq(reply.head.error, -ENODATA);
@@ -155,7 +155,7 @@ static void ask_xattr(const char *name, int asked)
 /* The kernel asks before the first write to each file. */
 TEST(a_file_without_extended_attributes_costs_no_request_for_its_capabilities)
 {
-    struct fuse_setxattr_in set = {0};
+    struct fuse_setxattr_in set = {};
     fake.response = counts_xattr;
     options.attr_timeout_ms = 60000;
     start_rig();

@@ -14,7 +14,7 @@
 #include "fuse/file/cvfs_handle.h"
 #include "fuse/request/cvfs_readers.h"
 
-/* ---- handles ------------------------------------------------------------------------------------------------------------ */
+/* ---- handles ---------------------------------------------------------------------------------------------------- */
 
 TEST(handles_of_something_closed_find_nothing)
 {
@@ -55,7 +55,7 @@ TEST(handles_are_counted_and_walked)
     cvfs_handles_fini(&h);
 }
 
-/* ---- nodes ------------------------------------------------------------------------------------------------------------------ */
+/* ---- nodes ------------------------------------------------------------------------------------------------------ */
 
 static bool opens_as(struct cvfs_nodes *n, uint32_t flags, uint64_t blocks)
 {
@@ -149,7 +149,7 @@ TEST(nodes_that_are_not_open_are_bounded)
     cvfs_nodes_fini(&n);
 }
 
-/* ---- groups --------------------------------------------------------------------------------------------------------------------- */
+/* ---- groups ----------------------------------------------------------------------------------------------------- */
 
 TEST(groups_are_read_from_the_status_of_a_process)
 {
@@ -161,7 +161,7 @@ TEST(groups_are_read_from_the_status_of_a_process)
     ck_assert_uint_eq(cvfs_groups_parse("Name:\tGroups: 7\n", out, 4), 0);
 }
 
-/* ---- cookies ----------------------------------------------------------------------------------------------------------------------- */
+/* ---- cookies ---------------------------------------------------------------------------------------------------- */
 
 /* A directory of names n0000... that a page is listed from as the master does it. */
 enum { NAMES = 5000, PAGE = 700 };

@@ -474,7 +474,7 @@ LOOP_TEST(io_sends_a_file_that_is_not_cached)
 LOOP_TEST(io_sends_a_file_when_the_socket_drained_meanwhile)
 {
     int fd[2], left = 1;
-    char byte, filler[4096] = {0};
+    char byte, filler[4096] = {};
     struct probe receiver = probe(loop, NULL), sender = probe(loop, &left);
     int file = memfd_create("file", MFD_CLOEXEC);
     ck_ok(ftruncate(file, 3));

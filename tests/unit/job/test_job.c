@@ -13,7 +13,7 @@
 TEST(job_paths_come_back_and_a_truncated_list_is_refused)
 {
     static const char *const given[] = {"/a/bc", "/a/b", "", "/a/b", "/a/bcd"};
-    struct job_paths p = {0};
+    struct job_paths p = {};
     char path[JOB_PATH_SIZE] = "";
     for (size_t i = 0; i < array_size(given); i++)
         ck_ok(job_paths_add(&p, given[i]));
@@ -59,7 +59,7 @@ TEST(job_patterns_match_names_at_any_depth_and_paths_from_the_top)
         {"a/*.c", "b/a/x.c", false},  {"/x", "a/x", false},        {"/x", "x", true},
     };
     for (size_t i = 0; i < 2 * array_size(cases); i++) {
-        struct buf list cleanup(buf_fini) = {0};
+        struct buf list cleanup(buf_fini) = {};
         const bool exclude = i % 2;
         ck_ok(rec_job_pattern_append(&list, &(struct rec_job_pattern){exclude, text_of(cases[i / 2].pattern)}));
         const struct rec_job_spec spec = {.patterns = wire_list_of(&list, 1)};
@@ -153,8 +153,8 @@ TEST(job_run_begins_small_files_in_groups_and_fails_them_one_by_one)
 TEST(job_run_counts_each_file_once_however_often_it_is_stopped)
 {
     static const struct job_steps steps = {fake_walk, fake_begin, fake_part};
-    struct buf notes cleanup(buf_fini) = {0};
-    struct fake f = {0};
+    struct buf notes cleanup(buf_fini) = {};
+    struct fake f = {};
     struct job_run_view v;
     ck_ok(bounds_lower("job_window=16"));
     do {

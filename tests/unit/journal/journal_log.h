@@ -85,7 +85,7 @@ static inline void format_log(const char *dir)
     struct journal_format format = {.cluster = test_cluster, .node = TEST_NODE};
     format.conf = (const uint8_t *)"founding";
     format.conf_size = 8;
-    struct buf why = {0};
+    struct buf why = {};
     int r = journal_store_format(dir, &format, &why);
     ck_assert_msg(r == 0, "format: %d %.*s", r, (int)why.n, (const char *)why.p);
     buf_fini(&why);
@@ -94,7 +94,7 @@ static inline void format_log(const char *dir)
 /* Open it; r is what is expected, text a part of the reason. */
 static inline struct journal_store *open_log_expect(const char *dir, int expected, const char *text)
 {
-    struct buf why = {0};
+    struct buf why = {};
     struct journal_store *s = NULL;
     int r = journal_store_open(dir, NULL, &why, &s);
     (void)buf_append(&why, "", 1);

@@ -140,7 +140,7 @@ static void connect_to_it(void)
 #define SAY(name, bytes_, count_, ...)                                                                                 \
     do {                                                                                                               \
         struct msg_bulk_##name m_ = {__VA_ARGS__};                                                                     \
-        struct buf b_ cleanup(buf_fini) = {0};                                                                         \
+        struct buf b_ cleanup(buf_fini) = {};                                                                          \
         ck_assert_int_eq(msg_bulk_##name##_encode(&m_, &b_), 0);                                                       \
         raw_send(fd, MSG_bulk_##name, b_.p, b_.n, bytes_, count_);                                                     \
     } while (0)
@@ -593,7 +593,7 @@ static uint64_t noise_number(struct prng *p)
 static void noise_frame(struct prng *p)
 {
     static uint8_t data[4096];
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     uint16_t type = (uint16_t)(MSG_bulk_prepare + prng_below(p, 6));
     uint32_t n = (uint32_t)prng_below(p, prng_below(p, 2) ? 8 : sizeof(data));
     uint8_t number[8];

@@ -123,7 +123,7 @@ static void hear_all(void)
     for (int i = 0; i < NODES; i++) {
         ck_assert_int_eq(link_client_send(&nodes[i].health, MSG_link_health, &m, NULL, 0), 0);
         hear(&nodes[i]);
-        struct buf status cleanup(buf_fini) = {0};
+        struct buf status cleanup(buf_fini) = {};
         ck_ok(journal_status(nodes[i].journal, &status));
     }
     test_clock_move();
@@ -188,7 +188,7 @@ TEST_TIMEOUT(a_lease_given_back_ends_the_lead_at_once_and_one_that_is_not_is_wai
 static void wait_follower(struct node *leader, const char *words)
 {
     for (uint64_t deadline = unit_deadline_ns(20);; hear_all()) {
-        struct buf status cleanup(buf_fini) = {0};
+        struct buf status cleanup(buf_fini) = {};
         ck_assert_int_eq(journal_status(leader->journal, &status), 0);
         if (memmem(status.p, status.n, words, strlen(words)))
             return;

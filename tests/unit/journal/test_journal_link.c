@@ -230,7 +230,7 @@ TEST(proposals_of_another_term_are_refused_with_all_that_follow)
 TEST(a_master_that_breaks_the_rules_is_disconnected)
 {
     struct journal *j = format_and_start();
-    uint8_t data[10] = {0};
+    uint8_t data[10] = {};
     for (int rule = 0; rule < 8; rule++) {
         struct link_client c = attach(0);
         struct msg_link_propose m = {
@@ -316,7 +316,7 @@ TEST(a_master_of_another_cluster_or_of_another_log_is_refused)
     wait_committed(&c, 3);
     link_client_close(&c);
     struct link_client fresh; /* one that knows no cluster yet learns it */
-    ck_assert_int_eq(link_client_attach(&fresh, socket_path, (struct uuid){{0}}, 0), 0);
+    ck_assert_int_eq(link_client_attach(&fresh, socket_path, (struct uuid){}, 0), 0);
     ck_assert_uint_eq(fresh.welcome.error, 0);
     ck_assert_int_eq(memcmp(fresh.welcome.cluster.p, test_cluster.b, 16), 0);
     link_client_close(&fresh);
@@ -423,7 +423,7 @@ TEST(reads_and_administration_get_responses)
     }
     char why[200];
     ck_assert_int_eq(journal_ready(j, why, sizeof(why)), 0);
-    struct buf status = {0};
+    struct buf status = {};
     ck_assert_int_eq(journal_status(j, &status), 0);
     ck_assert(memmem(status.p, status.n, "\"members\":[{", 12) != NULL);
     buf_fini(&status);
@@ -506,7 +506,7 @@ TEST(a_damaged_log_is_in_quarantine)
     expect_refused(test_cluster, 0, CV_LOG_DAMAGED, "cv-journal check");
     char why[500];
     ck_assert_int_eq(journal_ready(j, why, sizeof(why)), -CV_LOG_DAMAGED);
-    struct buf status = {0};
+    struct buf status = {};
     ck_assert_int_eq(journal_status(j, &status), 0);
     ck_assert(memmem(status.p, status.n, "quarantine", 10) != NULL);
     buf_fini(&status);

@@ -207,7 +207,7 @@ static struct msg_peer_hello good_hello(enum peer_channel channel, uint64_t from
 /* Say hello and take the answer; returns its error, -1 when the connection ended without one. */
 static int raw_hello(int fd, const struct msg_peer_hello *hello, char reason[200])
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     uint8_t in[4096];
     struct frame_header h;
     ck_assert_int_eq(msg_peer_hello_encode(hello, &body), 0);
@@ -474,8 +474,8 @@ TEST(what_is_no_hello_ends_the_connection_and_disturbs_nobody)
 
 static void send_message(int fd, const struct raft_message *m, uint32_t extra)
 {
-    uint8_t head[PEER_HEAD_MAX], data[64] = {0};
-    struct buf body cleanup(buf_fini) = {0};
+    uint8_t head[PEER_HEAD_MAX], data[64] = {};
+    struct buf body cleanup(buf_fini) = {};
     size_t n = raft_message_encode(m, head);
     struct msg_peer_raft raft = {.head = {(const char *)head, (uint32_t)n}};
     ck_assert_int_eq(msg_peer_raft_encode(&raft, &body), 0);

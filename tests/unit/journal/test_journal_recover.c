@@ -146,7 +146,7 @@ TEST(forcing_makes_one_voter_of_a_new_incarnation_and_keeps_every_entry)
     ck_assert_uint_eq(t->commit, 15);
     ck_assert_uint_eq(t->node, TEST_NODE);
     ck_assert_uint_eq(t->confs[t->conf_count - 1], 15);
-    struct buf bytes = {0};
+    struct buf bytes = {};
     struct raft_conf now;
     ck_assert_int_eq(journal_store_conf(s, 15, &bytes), 0);
     ck_assert_int_eq(raft_conf_decode(bytes.p, bytes.n, &now), 0);
@@ -215,7 +215,7 @@ static bool exists(const char *dir, const char *name)
 
 static int rejoin(const char *dir, struct uuid cluster, uint64_t *old, uint64_t *node)
 {
-    struct buf why = {0};
+    struct buf why = {};
     struct uuid got;
     int r = journal_rejoin(dir, cluster, 0, &why, &got, old, node);
     if (r == 0)
@@ -229,12 +229,12 @@ TEST(rejoining_leaves_an_empty_log_under_a_new_id)
     const char *dir = test_dir("a");
     uint64_t old, node, again;
     make_log(dir, (const uint64_t[][2]){{2, 10}}, 1);
-    ck_assert_int_eq(rejoin(dir, (struct uuid){{0}}, &old, &node), 0);
+    ck_assert_int_eq(rejoin(dir, (struct uuid){}, &old, &node), 0);
     ck_assert_uint_eq(old, TEST_NODE);
     ck_assert_uint_ne(node, TEST_NODE);
     expect_joined(dir, node);
     ck_assert(!exists(dir, "log.old") && !exists(dir, "rejoin"));
-    ck_assert_int_eq(rejoin(dir, (struct uuid){{0}}, &old, &again), 0);
+    ck_assert_int_eq(rejoin(dir, (struct uuid){}, &old, &again), 0);
     ck_assert_uint_eq(old, node);
     expect_joined(dir, again);
     struct uuid got;
@@ -242,7 +242,7 @@ TEST(rejoining_leaves_an_empty_log_under_a_new_id)
     struct journal_store *s = open_log(dir);
     ck_assert_uint_eq(journal_store_state(s)->incarnation, 4);
     journal_store_free(s);
-    ck_assert_int_eq(rejoin(dir, (struct uuid){{0}}, &old, &node), 0); /* as the old one was */
+    ck_assert_int_eq(rejoin(dir, (struct uuid){}, &old, &node), 0); /* as the old one was */
     s = open_log(dir);
     ck_assert_uint_eq(journal_store_state(s)->incarnation, 4);
     journal_store_free(s);
@@ -268,7 +268,7 @@ TEST(rejoining_begins_again_wherever_it_was_interrupted)
         snprintf(command, sizeof(command), cut[i], dir, dir, dir, dir);
 #pragma GCC diagnostic pop
         ck_assert_int_eq(system(command), 0);
-        ck_assert_int_eq(rejoin(dir, (struct uuid){{0}}, &old, &node), 0);
+        ck_assert_int_eq(rejoin(dir, (struct uuid){}, &old, &node), 0);
         ck_assert_uint_eq(old, TEST_NODE);
         expect_joined(dir, node);
     }
@@ -282,7 +282,7 @@ TEST(a_log_that_cannot_be_read_is_thrown_away_only_with_the_clusters_id)
     make_log(dir, (const uint64_t[][2]){{2, 10}}, 1);
     snprintf(command, sizeof(command), "rm %s/log/CURRENT", dir);
     ck_assert_int_eq(system(command), 0);
-    ck_assert_int_eq(rejoin(dir, (struct uuid){{0}}, &old, &node), -CV_LOG_DAMAGED);
+    ck_assert_int_eq(rejoin(dir, (struct uuid){}, &old, &node), -CV_LOG_DAMAGED);
     ck_assert_int_eq(rejoin(dir, test_cluster, &old, &node), 0);
     ck_assert_uint_eq(old, 0);
     expect_joined(dir, node);
@@ -328,7 +328,7 @@ static void lose_entry(const char *dir, uint64_t index)
 
 static int tail(const char *dir, uint64_t *from, bool cut)
 {
-    struct buf why = {0};
+    struct buf why = {};
     struct journal_store *s = NULL;
     struct journal_store_options options = {.no_check = true};
     struct journal_check check = {.problem = NULL};

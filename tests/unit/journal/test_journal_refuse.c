@@ -255,7 +255,7 @@ TEST(any_flipped_byte_of_a_small_row_is_refused)
         memcpy(row, value.p, value.n);
         for (uint32_t i = 0; i < value.n; i++) {
             struct journal_state t;
-            struct buf why = {0};
+            struct buf why = {};
             row[i] ^= 1;
             put(&d, JOURNAL_DEFAULT, keys[k], strlen(keys[k]), row, value.n);
             ck_assert_int_eq(journal_state_load(&d, &why, &t), -CV_LOG_DAMAGED);

@@ -105,7 +105,7 @@ TEST(a_log_is_never_formatted_twice_nor_opened_unformatted)
     open_log_expect(dir, -CV_NOT_FORMATTED, NULL);
     format_log(dir);
     struct journal_format format = {.cluster = test_cluster};
-    struct buf why = {0};
+    struct buf why = {};
     ck_assert_int_eq(journal_store_format(dir, &format, &why), -CV_ALREADY_FORMATTED);
     buf_fini(&why);
     struct journal_store *s = open_log(dir);
@@ -115,7 +115,7 @@ TEST(a_log_is_never_formatted_twice_nor_opened_unformatted)
     ck_assert_uint_eq(t->last, 1);
     ck_assert_uint_eq(t->term, 1);
     ck_assert_uint_eq(t->conf_count, 1);
-    struct buf conf = {0};
+    struct buf conf = {};
     ck_assert_int_eq(journal_store_conf(s, 1, &conf), 0);
     ck_assert_uint_eq(conf.n, 8);
     buf_fini(&conf);
@@ -340,7 +340,7 @@ TEST(installing_a_snapshot_replaces_the_log_before_it)
         ck_assert_uint_eq(t->snap_index, 500);
         ck_assert_uint_eq(t->conf_count, 1); /* the log's own, at 1, is gone with its entry */
         ck_assert_uint_eq(t->confs[0], 400);
-        struct buf conf = {0};
+        struct buf conf = {};
         ck_assert_int_eq(journal_store_conf(s, 400, &conf), 0);
         ck_assert_int_eq(memcmp(conf.p, "conf", 4), 0);
         buf_fini(&conf);

@@ -83,7 +83,7 @@ TEST(an_unreadable_block_is_never_the_end_of_the_log)
 
         /* Who looks closer is told the entry, and the cause. */
         const struct journal_store_options look = {.read_only = true, .no_check = true};
-        struct buf problems = {0};
+        struct buf problems = {};
         int r = journal_store_open(copy, &look, &problems, &s);
         if (r == 0) {
             const struct journal_state *t = journal_store_state(s);
@@ -146,7 +146,7 @@ TEST(a_start_with_too_few_descriptors_finds_no_damage)
     log_in_files(dir);
     ck_ok(getrlimit(RLIMIT_NOFILE, &usual));
     for (rlim_t limit = 0; !s; limit++) {
-        struct buf why cleanup(buf_fini) = {0};
+        struct buf why cleanup(buf_fini) = {};
         (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit, usual.rlim_max});
         const int r = journal_store_open(dir, NULL, &why, &s);
         (void)setrlimit(RLIMIT_NOFILE, &usual);

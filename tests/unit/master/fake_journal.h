@@ -80,7 +80,7 @@ static void fj_append(struct fake_journal *j, uint8_t type, const void *p, uint3
 static void fj_tell_entry(struct fake_journal *j, uint64_t index)
 {
     const struct fake_entry *e = &j->log[index - 1];
-    struct buf list = {0};
+    struct buf list = {};
     struct rec_link_entry r = {index, e->term, e->type, e->op_count, e->n, crc32c(0, e->payload, e->n)};
     ck_assert_int_eq(rec_link_entry_append(&list, &r), 0);
     struct msg_link_entries m = {.entries = wire_list_of(&list, 1), .commit = j->commit};
@@ -291,7 +291,7 @@ static void fake_journal_free(struct fake_journal *j)
     free(j);
 }
 
-/* ---- orders --------------------------------------------------------------------------------------------------------- */
+/* ---- orders ----------------------------------------------------------------------------------------------------- */
 
 struct fj_order {
     struct fake_journal *j;

@@ -474,7 +474,7 @@ struct setting {
 static void world_begin(struct setting s)
 {
     char staleness[20];
-    struct buf params cleanup(buf_fini) = {0};
+    struct buf params cleanup(buf_fini) = {};
     sim_begin(s.seed);
     log_set_level(LOG_LEVEL_ERROR);
     bucket = (typeof(bucket)){.page_keys = 1000, .page_ms = 150, .head_ms = 20};

@@ -14,7 +14,7 @@
 
 static const struct uuid CLUSTER = {{1, 2, 3}};
 
-/* ---- calls ---------------------------------------------------------------------------------------------------------- */
+/* ---- calls ------------------------------------------------------------------------------------------------------ */
 
 struct caller {
     struct loop *loop;
@@ -193,7 +193,7 @@ static int __attribute__((unused)) unlink_name(struct caller *c, const char *nam
     return finish(ask(c, MSG_unlink, &m));
 }
 
-/* ---- a cluster of one in a temporary directory ---------------------------------------------------------------------- */
+/* ---- a cluster of one in a temporary directory ------------------------------------------------------------------ */
 
 struct cluster {
     struct config *config;

@@ -15,7 +15,7 @@ static void listed(uint64_t inode, const char *directory, uint64_t count, const 
 
 static void expect(const char *expected)
 {
-    struct buf list = {0};
+    struct buf list = {};
     uint32_t count;
     char text[256] = "";
     size_t n = 0;

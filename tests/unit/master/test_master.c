@@ -111,7 +111,7 @@ TEST(master_takes_back_what_a_lost_link_leaves_unknown)
 
 static uint64_t inodes(struct caller *c)
 {
-    struct msg_cluster_status m = {0};
+    struct msg_cluster_status m = {};
     struct msg_cluster_status_response s;
     struct asked *a = ask(c, MSG_cluster_status, &m);
     ck_assert_int_eq(asked_wait(a), 0);
@@ -449,7 +449,7 @@ static uint64_t metric_of(struct cluster *k, const char *name)
 {
     char line[100];
     snprintf(line, sizeof(line), "\ncurvine_master_%s ", name);
-    struct buf page = {0};
+    struct buf page = {};
     ck_assert_int_eq(metrics_write_text(k->metrics, &page), 0);
     ck_assert_int_eq(buf_append(&page, "", 1), 0);
     const char *at = strstr((char *)page.p, line);
@@ -463,7 +463,7 @@ static uint64_t metric_of(struct cluster *k, const char *name)
 static void each_name(struct cluster *k, int count, struct asked *(*ask_one)(struct caller *c, int i, uint32_t slot),
                       int expected)
 {
-    struct asked *a[64] = {0};
+    struct asked *a[64] = {};
     for (int i = 0; i < count + 64; i++) {
         if (i % 1000 == 0) /* on a busy machine this takes longer than a session lasts */
             ck_ok(finish(ask(k->c, MSG_session_renew, &(struct msg_session_renew){.session = k->c->session})));
@@ -547,7 +547,7 @@ TEST(master_refuses_bad_requests_and_lives_on)
     struct cluster k;
     cluster_init(&k);
     cluster_start(&k);
-    struct msg_link_health no = {0};
+    struct msg_link_health no = {};
     ck_assert_int_eq(finish(ask(k.c, MSG_link_health, &no)), -CV_UNKNOWN_MESSAGE);
     struct msg_create m = {.parent = META_ROOT, .name = TEXT("a")};
     ck_assert_int_eq(finish(ask(k.c, MSG_create, &m)), -CV_SESSION_UNKNOWN);
@@ -566,7 +566,7 @@ TEST(master_says_how_it_is)
     cluster_start(&k);
     ck_assert_int_eq(create(k.c, "a"), 0);
     until(inodes(k.c) == 2); /* answered when committed, counted a little later */
-    struct msg_cluster_status m = {0};
+    struct msg_cluster_status m = {};
     struct asked *a = ask(k.c, MSG_cluster_status, &m);
     ck_assert_int_eq(asked_wait(a), 0);
     struct msg_cluster_status_response s;
@@ -581,7 +581,7 @@ TEST(master_says_how_it_is)
         ck_assert(text_equal(node.state, self ? TEXT("leading") : TEXT("leader")));
     }
     asked_free(a);
-    struct buf page = {0};
+    struct buf page = {};
     ck_assert_int_eq(master_status_page(k.master, &page), 0);
     ck_assert_int_eq(buf_append(&page, "", 1), 0);
     ck_assert_ptr_nonnull(strstr((char *)page.p, "\"state\": \"leading\""));

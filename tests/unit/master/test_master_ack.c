@@ -28,7 +28,7 @@ static struct asked *ask_lookup_durable(struct caller *c, const char *name)
 
 static uint64_t metric(struct cluster *k, const char *name)
 {
-    struct buf text = {0};
+    struct buf text = {};
     char line[100];
     ck_assert_int_eq(metrics_write_text(k->metrics, &text), 0);
     ck_assert_int_eq(buf_append(&text, "", 1), 0);
@@ -223,7 +223,7 @@ TEST(ack_early_responses_are_forgotten_when_they_are_committed)
     cluster_fini(&k);
 }
 
-/* ---- modes of attachments ---------------------------------------------------------------------------------------- */
+/* ---- modes of attachments --------------------------------------------------------------------------------------- */
 
 struct space {
     uint64_t inode;

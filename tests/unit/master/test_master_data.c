@@ -12,11 +12,11 @@
 #include "tests/unit/master/master_test.h"
 #include "wire/meta_flags.h"
 
-/* ---- a worker's side -------------------------------------------------------------------------------------------------- */
+/* ---- a worker's side -------------------------------------------------------------------------------------------- */
 
 static int register_worker(struct caller *c, uint64_t id)
 {
-    struct buf dirs = {0};
+    struct buf dirs = {};
     struct rec_worker_dir d = {.id = 1, .path = TEXT("/d"), .capacity = 10ull << 30};
     ck_assert_int_eq(rec_worker_dir_append(&dirs, &d), 0);
     struct msg_worker_register m = {.worker = id,
@@ -62,7 +62,7 @@ TEST(master_knows_its_workers_and_reports_them_to_clients)
     ck_assert_int_eq(register_worker(worker, 77), 0);
     ck_assert_uint_gt(renewed_map_version(k.c), before);
 
-    struct msg_workers m = {0};
+    struct msg_workers m = {};
     struct msg_workers_response map;
     struct asked *a = ask(k.c, MSG_workers, &m);
     ck_assert_int_eq(asked_wait(a), 0);
@@ -74,7 +74,7 @@ TEST(master_knows_its_workers_and_reports_them_to_clients)
     }
     asked_free(a);
 
-    struct msg_cluster_status sm = {0};
+    struct msg_cluster_status sm = {};
     struct msg_cluster_status_response s;
     a = ask(k.c, MSG_cluster_status, &sm);
     ck_assert_int_eq(asked_wait(a), 0);
@@ -100,16 +100,16 @@ TEST(master_knows_its_workers_and_reports_them_to_clients)
 
 static struct rec_worker map_row(struct caller *c, uint64_t id)
 {
-    struct msg_workers m = {0};
+    struct msg_workers m = {};
     struct msg_workers_response map;
-    struct rec_worker found = {0};
+    struct rec_worker found = {};
     struct asked *a = ask(c, MSG_workers, &m);
     if (asked_wait(a) == 0) {
         ck_assert_int_eq(msg_workers_response_decode(a->body, a->n, &map), 0);
         rec_for_each (worker, w, &map.workers)
             found = w.worker == id ? w : found;
     }
-    found.address = found.socket = found.host = found.boot = (struct text){0};
+    found.address = found.socket = found.host = found.boot = (struct text){};
     asked_free(a);
     return found;
 }
@@ -209,7 +209,7 @@ TEST(master_stores_a_worker_again_when_its_batch_was_refused)
     cluster_fini(&k);
 }
 
-/* ---- writing ---------------------------------------------------------------------------------------------------------- */
+/* ---- writing ---------------------------------------------------------------------------------------------------- */
 
 static int grant(struct caller *c, uint64_t inode, uint64_t handle, uint64_t *replica)
 {
@@ -273,7 +273,7 @@ TEST(master_places_new_blocks_and_reports_what_to_drop)
     struct msg_close close = {.head = head_of(k.c, 0), .inode = created.attr.inode, .handle = created.handle};
     ck_assert_int_eq(finish(ask(k.c, MSG_close, &close)), 0);
     ck_assert_int_eq(unlink_name(k.c, "f"), 0);
-    struct msg_worker_heartbeat_response b = {0};
+    struct msg_worker_heartbeat_response b = {};
     uint64_t sequence = 0;
     for (uint64_t until_ns = unit_deadline_ns(20); !sequence && clock_ns() < until_ns; usleep(1000)) {
         struct asked *h = heartbeat(worker, 77, 0, &b);
@@ -322,7 +322,7 @@ TEST(master_says_which_sessions_have_ended)
     cluster_fini(&k);
 }
 
-/* ---- attachments ------------------------------------------------------------------------------------------------- */
+/* ---- attachments ------------------------------------------------------------------------------------------------ */
 
 struct attached {
     int result; /* of the call */
@@ -333,8 +333,8 @@ struct attached {
 
 static struct attached attach_on(struct caller *c, const char *name, const char *uri, uint32_t flags)
 {
-    struct buf params = {0};
-    struct attached ret = {0};
+    struct buf params = {};
+    struct attached ret = {};
     struct msg_attachment_add_response answer;
     if (!strncmp(uri, "s3:", 3)) {
         const struct rec_attachment_param secret = {.name = TEXT("secret_key"), .value = TEXT("xyzzy")};
@@ -438,7 +438,7 @@ TEST(master_gives_workers_the_source_of_data_and_clients_no_secrets)
     struct attached attached = attach_on(k.c, "m", file_uri(uri, sizeof(uri)), 0);
     ck_assert_uint_ne(attached.attachment, 0);
     /* Parameters for names alone: a worker of an older release would refuse the attachment for them. */
-    struct buf own = {0};
+    struct buf own = {};
     ck_assert_int_eq(
         rec_attachment_param_append(&own, &(struct rec_attachment_param){TEXT("max_staleness"), TEXT("5m")}), 0);
     ck_assert_int_eq(rec_attachment_param_append(&own, &(struct rec_attachment_param){TEXT("uid"), TEXT("7")}), 0);
@@ -449,7 +449,7 @@ TEST(master_gives_workers_the_source_of_data_and_clients_no_secrets)
     uint64_t told = version;
     until((asked_free(heartbeat(worker, 77, 0, &b)), told = b.attachments_version, told > version));
 
-    struct msg_worker_attachments m = {0};
+    struct msg_worker_attachments m = {};
     struct msg_worker_attachments_response answer;
     ck_assert_int_eq(finish(ask(k.c, MSG_worker_attachments, &m)), -EPERM);
     struct asked *a = ask(worker, MSG_worker_attachments, &m);
@@ -466,7 +466,7 @@ TEST(master_gives_workers_the_source_of_data_and_clients_no_secrets)
     ck_assert(master_attachments_is_secret(TEXT("secret_key")) && master_attachments_is_secret(TEXT("whatever")));
     ck_assert(!master_attachments_is_secret(TEXT("endpoint")));
     struct master_ufs *ufs;
-    struct buf params = {0}, list = {0}, masked = {0};
+    struct buf params = {}, list = {}, masked = {};
     const struct rec_attachment_param p[2] = {{TEXT("secret_key"), TEXT("xyzzy")},
                                               {TEXT("endpoint"), TEXT("http://e")}};
     rec_attachment_param_append(&params, &p[0]);
@@ -509,7 +509,7 @@ TEST(master_stops_while_an_under_file_system_does_not_respond)
     struct msg_attachment_add m = {
         .head = head_of(k.c, 2), .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_CACHE};
     m.uri = TEXT("s3://bucket");
-    struct buf params = {0};
+    struct buf params = {};
     char endpoint[64];
     int silent = silent_service(endpoint, sizeof(endpoint));
     const struct rec_attachment_param p = {TEXT("endpoint"), text_of(endpoint)};
@@ -525,7 +525,7 @@ TEST(master_stops_while_an_under_file_system_does_not_respond)
     cluster_fini(&k);
 }
 
-/* ---- names of an under file system --------------------------------------------------------------------------------------- */
+/* ---- names of an under file system ------------------------------------------------------------------------------ */
 
 struct ufs_dir {
     char dir[150], uri[170];
@@ -613,7 +613,7 @@ static struct rec_attachment only_attachment(struct caller *c, char *failed, siz
 {
     struct msg_attachment_list m = {.head = {.session = c->session}};
     struct msg_attachment_list_response answer;
-    struct rec_attachment ret = {0};
+    struct rec_attachment ret = {};
     struct asked *a = ask(c, MSG_attachment_list, &m);
     ck_assert_int_eq(asked_wait(a), 0);
     ck_assert_int_eq(msg_attachment_list_response_decode(a->body, a->n, &answer), 0);

@@ -46,7 +46,7 @@ TEST(disk_that_has_space_is_reported_as_well)
     cluster_fini(&k);
 }
 
-/* ---- a file system of its own ------------------------------------------------------------------------------------------ */
+/* ---- a file system of its own ----------------------------------------------------------------------------------- */
 
 /* A cluster whose master has a tmpfs of 64 MiB; before any thread is there, which would see another one. False: not allowed to. */
 static bool small_disk(struct cluster *k)
@@ -187,7 +187,7 @@ TEST(disk_full_at_the_start_is_waited_for)
     cluster_fini(&k);
 }
 
-/* ---- damage ------------------------------------------------------------------------------------------------------------ */
+/* ---- damage ----------------------------------------------------------------------------------------------------- */
 
 /* Flip a byte of the name in each file of the database that has it: in the row, not in the index after it. Returns in how many. */
 static int damage(struct cluster *k, const char *name)

@@ -12,7 +12,7 @@
 #include "master/import/master_import_names.h"
 #include "tests/unit/unit.h"
 
-/* ---- keys to names ------------------------------------------------------------------------------------------------------ */
+/* ---- keys to names ---------------------------------------------------------------------------------------------- */
 
 struct collected {
     char text[4096];
@@ -34,7 +34,7 @@ static void collect_skipped(void *arg, struct text component)
 
 static struct collected names_of(const char *const *keys)
 {
-    struct collected c = {0};
+    struct collected c = {};
     const struct import_names_out out = {&c, collect, collect_skipped};
     struct import_names n;
     import_names_init(&n);
@@ -57,7 +57,7 @@ TEST(import_escapes_the_name_of_an_object_beside_a_directory_of_that_name)
 
 TEST(import_escapes_or_skips_keys_that_are_no_valid_names)
 {
-    char large[400] = {0};
+    char large[400] = {};
     memset(large, 'x', 300);
     const char *const keys[] = {"", "..", "/", "@link", large, "%~x", NULL};
     struct collected c = names_of(keys);
@@ -68,7 +68,7 @@ TEST(import_escapes_or_skips_keys_that_are_no_valid_names)
     ck_assert_ptr_nonnull(strstr(c.text, "%~%%~x "));
 }
 
-/* ---- a thread ufs over one directory --------------------------------------------------------------------------------------- */
+/* ---- a thread ufs over one directory ---------------------------------------------------------------------------- */
 
 struct rig {
     struct master_ufs *ufs;
@@ -453,7 +453,7 @@ TEST(import_waits_for_a_name_alone_while_a_long_listing_goes_on)
 TEST(import_reports_what_the_under_file_system_said)
 {
     struct rig k;
-    struct buf why = {0};
+    struct buf why = {};
     rig_init(&k);
     char uri[sizeof(k.uri)];
     memcpy(uri, k.uri, sizeof(uri));
@@ -512,7 +512,7 @@ TEST(import_stops_with_all_that_is_under_way)
     rig_fini(&k);
 }
 
-/* ---- preflight ---------------------------------------------------------------------------------------------------------- */
+/* ---- preflight -------------------------------------------------------------------------------------------------- */
 
 struct checked {
     _Atomic bool over;
@@ -525,9 +525,9 @@ static void check_over(struct master_ufs_check *c)
 
 static int preflight(struct rig *k, const char *uri, char *message)
 {
-    struct checked over = {0};
+    struct checked over = {};
     struct master_ufs_check *c;
-    struct wire_list none = {0};
+    struct wire_list none = {};
     ck_assert_int_eq(master_ufs_check_new(text_of(uri), &none, false, &c), 0);
     c->done = check_over;
     c->arg = &over;
@@ -551,7 +551,7 @@ TEST(ufs_preflight_says_what_is_wrong)
     ck_assert_int_eq(preflight(&k, "gopher://x", message), -EPROTONOSUPPORT);
     ck_assert_ptr_nonnull(strstr(message, "gopher"));
     struct master_ufs_check *c;
-    struct wire_list none = {0};
+    struct wire_list none = {};
     ck_assert_int_eq(master_ufs_check_new((struct text){"a\0b", 3}, &none, false, &c), -EINVAL);
     rig_fini(&k);
 }

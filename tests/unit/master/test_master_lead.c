@@ -15,7 +15,7 @@ TEST(lead_is_reported_to_a_client_of_the_wrong_master)
     struct cluster k;
     cluster_init(&k);
     cluster_start(&k);
-    struct msg_leader m = {0};
+    struct msg_leader m = {};
     struct asked *a = ask(k.c, MSG_leader, &m);
     ck_assert_int_eq(asked_wait(a), 0);
     ck_assert(text_equal(leader_in(a).address, TEXT("here:1")));
@@ -179,9 +179,9 @@ TEST(lead_that_comes_straight_back_makes_its_clients_reconnect)
     ck_assert(finish_who_leads(ask_who_leads(&k, 0)));
     ck_assert_int_eq(finish(ask_renew(k.c)), 0);
     fake_journal_follow(k.journal);
-    until(finish(ask(k.c, MSG_workers, &(struct msg_workers){0})) == -CV_NOT_LEADER);
+    until(finish(ask(k.c, MSG_workers, &(struct msg_workers){})) == -CV_NOT_LEADER);
     fake_journal_lead(k.journal);
-    until(finish(ask(k.c, MSG_workers, &(struct msg_workers){0})) == 0);
+    until(finish(ask(k.c, MSG_workers, &(struct msg_workers){})) == 0);
     ck_assert_int_eq(finish(ask_renew(k.c)), -CV_NOT_LEADER);
     ck_assert(finish_who_leads(ask_who_leads(&k, 0)));
     ck_assert_int_eq(finish(ask_renew(k.c)), 0);
@@ -294,7 +294,7 @@ TEST(lead_responds_to_everybody_while_leases_come_and_go)
     cluster_fini(&k);
 }
 
-/* ---- states that must be equal --------------------------------------------------------------------------------------- */
+/* ---- states that must be equal ---------------------------------------------------------------------------------- */
 
 static int file_count(const char *dir, const char *suffix)
 {

@@ -35,7 +35,7 @@ static void add(enum audit_file file, int number)
 static const char *tail(enum audit_file file, uint32_t count)
 {
     static char copy[1 << 20];
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     struct text lines;
     int r = master_audit_tail(audit, file, count, &texts, &lines);
     snprintf(copy, sizeof(copy), TEXT_FMT, r < 0 ? 0 : (int)lines.n, lines.p);
@@ -97,7 +97,7 @@ TEST(slow_operations_beyond_the_rate_are_counted_and_the_oldest_are_dropped)
     ck_ok(bounds_lower("slow_waiting=2"));
     log_set_level(LOG_LEVEL_WARN);
     for (int i = 1; i <= SLOW_PER_SECOND + 5; i++)
-        slow_log("read", 0, &hops, &(struct slow_subject){0}, "%d", i);
+        slow_log("read", 0, &hops, &(struct slow_subject){}, "%d", i);
     hops_note(&hops, HOP_disk, hops.last_ns + NS_PER_S);
     slow_log("read", -EIO, &hops, &(struct slow_subject){.worker = 7}, "a\033b");
     ck_assert(slow_take(&s) && atoi(s.about) == SLOW_PER_SECOND);
@@ -110,7 +110,7 @@ TEST(a_long_process_list_requests_fewer_check_ins)
 {
     enum { PROCESSES = 1000 };
     static struct process_list_entry *entries[PROCESSES];
-    struct buf all cleanup(buf_fini) = {0};
+    struct buf all cleanup(buf_fini) = {};
     struct master_process_list *r;
     struct wire_list list;
     uint32_t silent = 0;

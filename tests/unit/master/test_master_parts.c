@@ -9,7 +9,7 @@
 #include "master/core/master_sessions.h"
 #include "tests/unit/unit.h"
 
-/* ---- batches -------------------------------------------------------------------------------------------------------- */
+/* ---- batches ---------------------------------------------------------------------------------------------------- */
 
 static struct meta_payload *payload(uint64_t number, uint32_t bytes)
 {
@@ -51,7 +51,7 @@ TEST(batches_release_requests_with_what_they_depend_on)
     b.credit_bytes = 1000;
     b.credit_entries = 10;
     struct meta_payload *p[3];
-    struct master_request q[6] = {0};
+    struct master_request q[6] = {};
     uint64_t sequence = 0;
     wait_for(&b, 7, &q[0]);
     close_one(&b, p[0] = payload(7, 100));
@@ -64,7 +64,7 @@ TEST(batches_release_requests_with_what_they_depend_on)
     wait_for(&b, 11, &q[3]);
     wait_for(&b, 12, &q[4]);
 
-    struct master_chain out = {0};
+    struct master_chain out = {};
     ck_assert_uint_eq(release(&b, 100, &out), 0); /* no index is known yet */
     master_batches_indexed(&b, 1, 50, 3);
     ck_assert_uint_eq(release(&b, 51, &out), 8);
@@ -107,7 +107,7 @@ TEST(batches_keep_to_credit_and_size)
     close_one(&b, p[1] = payload(2, 60));
     close_one(&b, p[2] = payload(3, 60));
     ck_assert(!master_batches_may_close(&b, 1)); /* the ring is full */
-    struct master_chain out = {0};
+    struct master_chain out = {};
     uint64_t sequence = 0;
     struct master_batch_entry *e = master_batches_next(&b);
     master_batches_proposed(&b, e, 1, ++sequence, 1);
@@ -131,8 +131,8 @@ TEST(batches_take_small_things_between_them)
     b.credit_bytes = 1000;
     b.credit_entries = 10;
     struct meta_payload *p[2];
-    struct master_request q[2] = {0};
-    struct master_chain out = {0};
+    struct master_request q[2] = {};
+    struct master_chain out = {};
     uint64_t sequence = 0;
     close_one(&b, p[0] = payload(3, 100));
     master_batches_add(&b, LINK_DIGEST, "digest", 6);
@@ -153,11 +153,11 @@ TEST(batches_take_small_things_between_them)
         free(p[i]);
 }
 
-/* ---- digests -------------------------------------------------------------------------------------------------------- */
+/* ---- digests ---------------------------------------------------------------------------------------------------- */
 
 static int check_digest(const struct master_digests *d, uint64_t index, uint64_t digest, uint32_t n)
 {
-    uint8_t bytes[MASTER_DIGEST_SIZE + 1] = {0};
+    uint8_t bytes[MASTER_DIGEST_SIZE + 1] = {};
     struct master_digest_pair pair;
     master_digest_encode(index, digest, bytes);
     return master_digests_check(d, (struct text){(const char *)bytes, n}, &pair);
@@ -181,7 +181,7 @@ TEST(digests_of_equal_indexes_are_compared)
     free(d);
 }
 
-/* ---- sessions ------------------------------------------------------------------------------------------------------- */
+/* ---- sessions --------------------------------------------------------------------------------------------------- */
 
 TEST(sessions_table_agrees_with_a_plain_one)
 {

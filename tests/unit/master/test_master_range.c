@@ -183,7 +183,7 @@ static int scan_from(struct rig *g, bool memory, uint64_t k, uint64_t most, uint
     return master_iter_error(it);
 }
 
-/* ---- what is not in memory is not the end ------------------------------------------------------------------------ */
+/* ---- what is not in memory is not the end ----------------------------------------------------------------------- */
 
 static void read_up_to_the_second_file(struct rig *g)
 {
@@ -246,7 +246,7 @@ TEST(memory_says_what_the_disk_says_or_that_it_does_not_know)
             uint8_t key[16];
             uint64_t k = 1 + prng_below(&p, ROWS + 5);
             bool there = k <= ROWS && k % 7 != 0;
-            struct master_value v = {{0}};
+            struct master_value v = {};
             int r = master_store_try(g.store, META_FAMILY_dentry, row_key(k, key), &v);
             ck_assert_msg(r == -EAGAIN || r == (there ? 0 : -ENOENT), "row %d: %d", (int)k, r);
             unknown += r == -EAGAIN;
@@ -279,7 +279,7 @@ TEST(memory_says_what_the_disk_says_or_that_it_does_not_know)
     ck_assert_uint_gt(ended, 0);
 }
 
-/* ---- the core's view --------------------------------------------------------------------------------------------- */
+/* ---- the core's view -------------------------------------------------------------------------------------------- */
 
 static bool count_row(void *arg, struct text key, struct text value)
 {
@@ -299,7 +299,7 @@ TEST(core_is_never_told_that_there_is_nothing_by_memory_that_does_not_know)
     uint8_t key[16], prefix[8];
     put_be64(prefix, DIRECTORY);
     struct text directory = {(char *)prefix, 8};
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
 
     ck_assert_int_eq(c.base.get(c.base.context, META_FAMILY_dentry, row_key(5, key), true, &value), -CV_NOT_PREPARED);
     uint64_t next = 1;
@@ -318,7 +318,7 @@ TEST(core_is_never_told_that_there_is_nothing_by_memory_that_does_not_know)
     master_store_free(g.store);
 }
 
-/* ---- what cannot be read is not the end -------------------------------------------------------------------------- */
+/* ---- what cannot be read is not the end ------------------------------------------------------------------------- */
 
 static void damage(const char *path)
 {

@@ -42,7 +42,7 @@ static void write_state(struct master_store *s, uint64_t applied, uint64_t limit
 static uint64_t grant_of(struct master_store *s)
 {
     uint8_t key[META_KEY_MAX];
-    struct master_value v = {{0}};
+    struct master_value v = {};
     uint64_t limit;
     ck_assert_int_eq(master_store_get(s, META_FAMILY_small, (struct text){(char *)key, meta_key_grant(0, key)}, &v), 0);
     ck_assert_int_eq(meta_limit_decode(v.text, &limit), 0);
@@ -52,7 +52,7 @@ static uint64_t grant_of(struct master_store *s)
 
 static bool has_name(struct master_store *s, const char *name)
 {
-    struct master_value v = {{0}};
+    struct master_value v = {};
     int r = master_store_get(s, META_FAMILY_dentry, text_of(name), &v);
     master_value_release(&v);
     return r == 0;

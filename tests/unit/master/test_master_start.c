@@ -114,7 +114,7 @@ TEST_TIMEOUT(a_row_of_a_file_that_is_not_open_is_neither_absent_nor_empty, 60)
     struct cluster k;
     struct master_store *s;
     uint8_t key[META_KEY_MAX];
-    struct master_value v = {0};
+    struct master_value v = {};
     make_files(&k, MANY);
     ck_ok(open_store(&s));
     for (uint64_t i = 0; i < MANY; i++) {

@@ -236,7 +236,7 @@ TEST(store_puts_small_files_together)
     until((master_store_tidy(s), master_store_get_stats(s, &after), after.files < 64));
     ck_assert_uint_eq(after.flushed, 1009);
     for (uint64_t k = 10; k < 1010; k++) {
-        struct master_value v = {{0}};
+        struct master_value v = {};
         uint8_t key[8];
         ck_assert_int_eq(master_store_get(s, META_FAMILY_extent, be_key(k, key), &v), 0);
         master_value_release(&v);
@@ -321,7 +321,7 @@ TEST(store_try_reads_no_disk_and_never_lies)
     master_store_free(s);
 }
 
-/* ---- kill -9 ----------------------------------------------------------------------------------------------------- */
+/* ---- kill -9 ---------------------------------------------------------------------------------------------------- */
 
 /* Run fn in a process of its own, which must succeed. RocksDB's threads do not survive a fork, so the parent of
  * processes that write must not have used it before. */

@@ -36,7 +36,7 @@ static struct wire_list one_dir(struct buf *b, uint64_t capacity, uint64_t used,
 
 static void add(struct master_workers *w, uint64_t id, const char *address, uint64_t capacity, uint64_t now_ns)
 {
-    struct buf dirs = {0};
+    struct buf dirs = {};
     struct msg_worker_register m = {.worker = id,
                                     .address = text_of(address),
                                     .socket = TEXT("/run/w.sock"),
@@ -52,7 +52,7 @@ static void add(struct master_workers *w, uint64_t id, const char *address, uint
 static struct msg_worker_heartbeat_response beat(struct master_workers *w, uint64_t id, uint64_t dropped,
                                                  uint64_t dirty, uint64_t now_ns, struct buf *texts)
 {
-    struct buf dirs = {0};
+    struct buf dirs = {};
     struct msg_worker_heartbeat m = {
         .worker = id, .dirs = one_dir(&dirs, 100 * GIB, 10 * GIB, ""), .dropped = dropped, .dirty_bytes = dirty};
     struct msg_worker_heartbeat_response a;
@@ -66,17 +66,17 @@ static struct rec_worker row_of(struct master_workers *w, uint64_t id, uint64_t 
 {
     struct msg_workers_response a;
     texts->n = 0;
-    ck_assert_int_eq(master_workers_map(w, &(struct msg_workers){0}, now_ns, &a, texts), 0);
+    ck_assert_int_eq(master_workers_map(w, &(struct msg_workers){}, now_ns, &a, texts), 0);
     rec_for_each (worker, e, &a.workers)
         if (e.worker == id)
             return e;
-    return (struct rec_worker){0};
+    return (struct rec_worker){};
 }
 
 TEST(workers_register_live_and_fall_silent)
 {
     struct master_workers *w = workers_new();
-    struct buf texts = {0};
+    struct buf texts = {};
     struct msg_worker_heartbeat_response b = beat(w, 5, 0, 0, SECOND, &texts);
     ck_assert_uint_eq(b.register_again, 1); /* nobody knows it */
     add(w, 5, "a:1", 100 * GIB, SECOND);
@@ -106,7 +106,7 @@ TEST(workers_register_live_and_fall_silent)
 TEST(workers_map_is_only_sent_to_who_has_another)
 {
     struct master_workers *w = workers_new();
-    struct buf texts = {0};
+    struct buf texts = {};
     struct msg_workers_response a;
     for (uint64_t id = 9; id > 0; id--)
         add(w, id, "a:1", GIB, SECOND);
@@ -125,7 +125,7 @@ TEST(workers_map_is_only_sent_to_who_has_another)
 TEST(workers_that_a_new_leader_awaits_are_not_taken_for_full)
 {
     struct master_workers *w cleanup(master_workers_free_p) = workers_new();
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     struct master_workers_stats all;
     uint64_t copies[3];
     for (uint64_t id = 1; id <= 3; id++) {
@@ -150,7 +150,7 @@ TEST(workers_that_a_new_leader_awaits_are_not_taken_for_full)
 TEST(workers_of_a_new_leader_keep_their_place_until_found_silent)
 {
     struct master_workers *w = workers_new();
-    struct buf texts = {0};
+    struct buf texts = {};
     struct meta_worker_row known = {.worker = 3, .address = TEXT("a:1"), .in = true, .weight = 50};
     ck_assert_int_eq(master_workers_known(w, &known, SECOND), 0);
     struct rec_worker r = row_of(w, 3, 10 * SECOND, &texts);
@@ -174,7 +174,7 @@ static uint64_t nth_sequence(const struct msg_worker_heartbeat_response *b, uint
 
 static uint32_t workers_sent(struct master_workers *w, uint8_t *digests, uint64_t now_ns)
 {
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     const struct msg_workers known = {.digests = {(char *)digests, WORKER_MAP_DIGEST_BYTES}};
     struct msg_workers_response a;
     ck_assert_int_eq(master_workers_map(w, &known, now_ns, &a, &texts), 0);
@@ -188,7 +188,7 @@ static uint32_t workers_sent(struct master_workers *w, uint8_t *digests, uint64_
 TEST(workers_map_sends_only_the_parts_that_differ_also_under_a_new_leader)
 {
     struct master_workers *w = workers_new();
-    uint8_t digests[WORKER_MAP_DIGEST_BYTES] = {0};
+    uint8_t digests[WORKER_MAP_DIGEST_BYTES] = {};
     uint32_t neighbours = 0;
     for (uint64_t id = 1; id <= 1000; id++) {
         add(w, id, "a:1", GIB, SECOND);
@@ -211,7 +211,7 @@ TEST(workers_map_sends_only_the_parts_that_differ_also_under_a_new_leader)
 TEST(workers_are_sent_what_to_drop_until_they_did)
 {
     struct master_workers *w = workers_new();
-    struct buf texts = {0};
+    struct buf texts = {};
     master_workers_drop(w, 1, 0, 1); /* nobody there: nobody told */
     add(w, 5, "a:1", GIB, SECOND);
     for (uint64_t i = 0; i < 200; i++)
@@ -259,7 +259,7 @@ struct granted {
 static struct granted sweep_with(uint32_t count, enum sweep_request first, enum sweep_request others, uint32_t check_us)
 {
     struct master_workers *w = fleet_of(count);
-    struct buf texts cleanup(buf_fini) = {0}, dirs cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {}, dirs cleanup(buf_fini) = {};
     uint32_t *pages cleanup(freep) = calloc(count, sizeof(*pages));
     for (uint64_t i = 0; i < (uint64_t)SWEEP_SECONDS * count; i++) {
         const struct msg_worker_heartbeat m = {.worker = 1 + i % count,
@@ -309,7 +309,7 @@ TEST(workers_share_one_budget_for_drops_but_a_fence_does_not_wait_for_it)
 {
     for (uint32_t count = 200; count <= 2000; count *= 10) {
         struct master_workers *w = fleet_of(count);
-        struct buf texts cleanup(buf_fini) = {0};
+        struct buf texts cleanup(buf_fini) = {};
         for (uint64_t i = 1; i <= 8000; i++)
             master_workers_drop(w, i, 0, UINT64_MAX);
         ck_assert_uint_eq(beat(w, 1, 0, 0, SECOND, &texts).drops.count, MASTER_DROPS_PER_ROUND / count);
@@ -322,7 +322,7 @@ TEST(workers_share_one_budget_for_drops_but_a_fence_does_not_wait_for_it)
 TEST(workers_queue_of_drops_is_bounded)
 {
     struct master_workers *w = workers_new();
-    struct buf texts = {0};
+    struct buf texts = {};
     struct master_workers_stats s;
     add(w, 5, "a:1", GIB, SECOND);
     for (uint64_t i = 1; i <= bound(master_drops) + 100; i++)
@@ -354,7 +354,7 @@ TEST(workers_queue_of_drops_is_bounded)
 TEST(a_nearly_full_worker_is_the_last_choice_for_blocks_and_repairs)
 {
     struct master_workers *w = workers_new();
-    struct buf texts = {0};
+    struct buf texts = {};
     uint64_t r[2];
     for (uint64_t id = 1; id <= 2; id++)
         add(w, id, "a:1", 100 * GIB, SECOND);
@@ -379,12 +379,12 @@ TEST(a_nearly_full_worker_is_the_last_choice_for_blocks_and_repairs)
 TEST(workers_are_chosen_near_first_and_only_when_they_respond)
 {
     struct master_workers *w = workers_new();
-    struct buf texts = {0};
+    struct buf texts = {};
     uint64_t r[16];
     ck_assert_uint_eq(master_workers_place(w, 1, 0, 0, 1, SECOND, r), 0);
     for (uint64_t id = 1; id <= 4; id++)
         add(w, id, "a:1", 100 * GIB, SECOND);
-    uint32_t first[5] = {0};
+    uint32_t first[5] = {};
     for (uint32_t i = 0; i < 64; i++) {
         ck_assert_uint_eq(master_workers_place(w, 42, i, 0, 3, SECOND, r), 3);
         ck_assert(r[0] != r[1] && r[1] != r[2] && r[0] != r[2]);
@@ -436,7 +436,7 @@ TEST(workers_rows_are_stored_when_they_say_something_else)
 {
     struct master_workers *w = workers_new();
     struct master_worker_row row;
-    struct buf texts = {0};
+    struct buf texts = {};
     struct meta_worker_row known = {.worker = 3, .address = TEXT("a:1"), .host = TEXT("h"), .in = true, .weight = 50};
     known.socket = TEXT("/run/w.sock");
     ck_assert_int_eq(master_workers_known(w, &known, SECOND), 0);
@@ -464,7 +464,7 @@ TEST(workers_rows_are_stored_when_they_say_something_else)
 TEST(a_worker_whose_clock_is_ahead_does_not_delete_expired_files)
 {
     struct master_workers *w = workers_new();
-    struct buf texts = {0}, dirs = {0};
+    struct buf texts = {}, dirs = {};
     struct msg_worker_heartbeat_response a;
     add(w, 1, "a:1", 100 * GIB, SECOND);
     add(w, 2, "b:1", 100 * GIB, SECOND);
@@ -483,7 +483,7 @@ TEST(a_worker_whose_clock_is_ahead_does_not_delete_expired_files)
 TEST(workers_that_have_not_queried_what_they_hold_are_waited_for_unless_they_are_out)
 {
     struct master_workers *w = workers_new();
-    struct buf texts = {0}, dirs = {0};
+    struct buf texts = {}, dirs = {};
     struct msg_worker_heartbeat_response a;
     add(w, 1, "a:1", 100 * GIB, SECOND);
     ck_assert(!master_workers_checked(w, 1, 2));
@@ -517,7 +517,7 @@ static struct master_workers *three_workers(void)
 
 static void all_beat(struct master_workers *w, uint64_t now_ns)
 {
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     for (uint64_t id = 1; id <= 3; id++)
         beat(w, id, 0, 0, now_ns, &texts);
 }
@@ -526,7 +526,7 @@ static void all_beat(struct master_workers *w, uint64_t now_ns)
 static void report(struct master_workers *w, const char *peer, uint64_t from, int error, uint64_t now_ns)
 {
     struct rows rows cleanup(rows_fini) = {.cells_at = 0};
-    struct outcomes o = {0};
+    struct outcomes o = {};
     outcomes_add(&o, error, false, 1000);
     outcomes_pack(&o, peer ? ROW_FROM_WORKER : ROW_FROM_STORE, 1, &rows);
     if (peer)
@@ -553,7 +553,7 @@ TEST(a_worker_is_blamed_only_by_two_hosts_that_outnumber_the_content)
         {{"10.0.0.1:1", "10.0.0.2:1"}, {"10.0.0.3:1", "10.0.0.4:1"}, SERVICE_BAD_LINK},
         {{"10.0.0.1:1", "10.0.0.2:1"}, {"10.0.0.3:1"}, SERVICE_FAILING},
     };
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     for (size_t c = 0; c < array_size(cases); c++) {
         struct master_workers *w cleanup(master_workers_free_p) = three_workers();
         uint64_t now = SECOND;
@@ -583,7 +583,7 @@ TEST(a_worker_stays_blamed_while_a_client_confirms_it_but_not_for_ever)
     uint64_t now = SECOND;
     for (unsigned second = 0; second < 140; second++) {
         struct rows rows cleanup(rows_fini) = {.cells_at = 0};
-        struct outcomes o = {0};
+        struct outcomes o = {};
         outcomes_add(&o, 0, true, SECOND);
         outcomes_pack(&o, ROW_FROM_WORKER, 1, &rows);
         all_beat(w, now += SECOND);
@@ -616,7 +616,7 @@ TEST(a_refusing_store_is_distinguished_from_a_worker_that_it_refuses)
 TEST(readers_leave_the_only_worker_that_waits_for_a_store)
 {
     struct master_workers *w cleanup(master_workers_free_p) = three_workers();
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     struct rows rows cleanup(rows_fini) = {.cells_at = 0};
     uint64_t now = SECOND;
     outcomes_pack(&(struct outcomes){.count = 1, .slow = 1}, ROW_FROM_STORE, 1, &rows);
@@ -635,10 +635,10 @@ TEST(readers_leave_the_only_worker_that_waits_for_a_store)
 TEST(other_data_on_a_disk_lowers_the_capacity_and_changes_no_placement)
 {
     struct master_workers *w = workers_new();
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     uint64_t version = 0, placed;
     for (uint64_t usable = 90 * GIB; usable > GIB; usable /= 3) {
-        struct buf dirs cleanup(buf_fini) = {0};
+        struct buf dirs cleanup(buf_fini) = {};
         const struct rec_worker_dir dir = {.path = TEXT("/d"),
                                            .size = 100 * GIB,
                                            .capacity = usable + 2 * GIB,
@@ -646,7 +646,7 @@ TEST(other_data_on_a_disk_lowers_the_capacity_and_changes_no_placement)
                                            .writable = 16 * GIB};
         ck_ok(rec_worker_dir_append(&dirs, &dir));
         const struct msg_worker_register m = {.worker = 5, .address = TEXT("a:1"), .dirs = wire_list_of(&dirs, 1)};
-        ck_ok(master_workers_register(w, &m, SECOND, &(struct msg_worker_register_response){0}));
+        ck_ok(master_workers_register(w, &m, SECOND, &(struct msg_worker_register_response){}));
         const struct rec_worker row = row_of(w, 5, SECOND, &texts);
         ck_assert_uint_eq(row.weight, 100);
         ck_assert_uint_eq(row.capacity, usable);

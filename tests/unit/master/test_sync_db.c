@@ -72,13 +72,13 @@ TEST(a_file_of_a_later_schema_is_set_aside)
 
 static void add_parts(const char *upload_id, uint32_t count)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     struct sync_db *db;
     for (uint32_t n = 1; n <= count; n++)
         ck_ok(rec_writeback_part_append(&list, &(struct rec_writeback_part){n, 5, TEXT("e")}));
     ck_ok(sync_db_open("sync.db", sync_db_migrations, &db));
     sync_db_begin(db, true, 0);
-    sync_db_attachment(db, &(struct rec_writeback_attachment){0}, 0);
+    sync_db_attachment(db, &(struct rec_writeback_attachment){}, 0);
     sync_db_object(db, 0, 1, &(struct rec_writeback_entry){.upload_id = text_of(upload_id)});
     sync_db_step(db, &(struct msg_writeback_report){.outcome = WRITEBACK_RUNNING,
                                                     .upload_id = text_of(upload_id),

@@ -130,7 +130,7 @@ TEST(percentiles_are_of_all_reports_in_the_window)
 
 TEST(heavy_inodes_stand_out_of_a_long_scan)
 {
-    struct heat slots[64] = {0};
+    struct heat slots[64] = {};
     for (uint64_t i = 0; i < 100000; i++)
         heat_count(slots, array_size(slots), &(struct heat){.inode = i % 20 < 3 ? 1 + i % 20 : 100 + i, .read = 1});
     ck_assert_uint_eq(heat_sort(slots, array_size(slots)), array_size(slots));

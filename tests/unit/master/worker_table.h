@@ -14,7 +14,7 @@ static _Atomic uint32_t entries_sent;
 
 static inline void table_add(uint64_t id, const char *address)
 {
-    struct buf dirs cleanup(buf_fini) = {0};
+    struct buf dirs cleanup(buf_fini) = {};
     struct msg_worker_register_response a;
     ck_ok(rec_worker_dir_append(&dirs, &(struct rec_worker_dir){.id = 1, .path = TEXT("/d"), .capacity = 1u << 30}));
     const struct msg_worker_register m = {.worker = id,
@@ -43,7 +43,7 @@ static inline uint32_t table_begin(uint64_t worker)
 
 static inline void table_answer(const struct msg_workers *question, struct buf *body)
 {
-    struct buf texts cleanup(buf_fini) = {0};
+    struct buf texts cleanup(buf_fini) = {};
     struct msg_workers_response a;
     ck_ok(master_workers_map(table, question, NS_PER_S, &a, &texts));
     ck_ok(wire_encode(msg_workers_response_desc(), &a, body));

@@ -54,7 +54,7 @@ static struct promises {
     void (*meanwhile)(struct world *w);
 } promised;
 
-/* --- the checks ----------------------------------------------------------------------------------------------------- */
+/* --- the checks -------------------------------------------------------------------------------------------------- */
 
 static bool is_visible(const struct thing *o)
 {
@@ -191,7 +191,7 @@ static void check_promises(struct world *w)
         check_flush(w);
 }
 
-/* --- the store and its workers -------------------------------------------------------------------------------------- */
+/* --- the store and its workers ----------------------------------------------------------------------------------- */
 
 static bool keys_clash(const char *a, const char *b)
 {
@@ -334,7 +334,7 @@ static void run_for(struct world *w, uint32_t seconds)
     }
 }
 
-/* --- programs. An operation that the mount would refuse does nothing ------------------------------------------------ */
+/* --- programs. An operation that the mount would refuse does nothing --------------------------------------------- */
 
 static void neighbours_act(struct world *w);
 
@@ -577,7 +577,7 @@ static void neighbours_act(struct world *w)
     promised.neighbours_act = false;
 }
 
-/* --- a life --------------------------------------------------------------------------------------------------------- */
+/* --- a life ------------------------------------------------------------------------------------------------------ */
 
 static void life_begins(struct world *w)
 {

@@ -7,7 +7,7 @@
 static void forgetter_send(struct rig *g, struct meta_request *q, uint16_t type, const void *message, struct buf *body,
                            const _Atomic uint16_t *listings)
 {
-    struct buf encoded = {0};
+    struct buf encoded = {};
     ck_ok(wire_encode(message_desc(type), message, &encoded)); /* the message may borrow from the last response */
     buf_fini(body);
     *body = encoded;
@@ -22,8 +22,8 @@ static void forgetter_send(struct rig *g, struct meta_request *q, uint16_t type,
 static struct msg_forget_response forgetter_pass(struct rig *g, const _Atomic uint16_t *listings)
 {
     struct meta_request scan, forget;
-    struct buf scan_body cleanup(buf_fini) = {0}, forget_body cleanup(buf_fini) = {0};
-    struct msg_forget_response sum = {0};
+    struct buf scan_body cleanup(buf_fini) = {}, forget_body cleanup(buf_fini) = {};
+    struct msg_forget_response sum = {};
     const struct msg_forget_scan_response *page = &scan.response.forget_scan;
     meta_request_init(&scan);
     meta_request_init(&forget);

@@ -380,7 +380,7 @@ static void m_truncate(const struct m_caller *c, struct m_node *n, uint64_t size
         struct m_block *b = &n->blocks[i];
         uint64_t at = (uint64_t)i * M_BLOCK;
         if (at >= size)
-            *b = (struct m_block){0};
+            *b = (struct m_block){};
         else if (b->there && size < at + M_BLOCK) {
             b->epoch = 0;
             uint32_t cut = b->valid > size - at ? b->valid - (uint32_t)(size - at) : 0;
@@ -472,7 +472,7 @@ static int m_open(struct model *m, const struct m_caller *c, uint64_t id, uint32
     return r;
 }
 
-/* --- xattrs ---------------------------------------------------------------------------------------------------------------- */
+/* --- xattrs ------------------------------------------------------------------------------------------------------ */
 
 static int m_may_xattr(const struct m_caller *c, const struct m_node *n, const char *name, bool write)
 {
@@ -540,14 +540,14 @@ static int m_removexattr(struct model *m, const struct m_caller *c, uint64_t id,
     return 0;
 }
 
-/* --- whole models ------------------------------------------------------------------------------------------------------------ */
+/* --- whole models ------------------------------------------------------------------------------------------------ */
 
 static void m_free(struct model *m)
 {
     for (int i = 0; i < m->count; i++)
         free(m->nodes[i].entries);
     free(m->nodes);
-    *m = (struct model){0};
+    *m = (struct model){};
 }
 
 static struct model m_copy(const struct model *m)

@@ -57,7 +57,7 @@ static bool is_held(void *arg, uint64_t inode)
     return false;
 }
 
-/* --- choosing ---------------------------------------------------------------------------------------------------------------- */
+/* --- choosing ---------------------------------------------------------------------------------------------------- */
 
 static uint64_t any_node(struct play *p)
 {
@@ -132,7 +132,7 @@ static const char *any_xattr(struct play *p)
     return names[below(p, array_size(names))];
 }
 
-/* --- operations: core first, then the model with the ids the core gave ------------------------------------------------------ */
+/* --- operations: core first, then the model with the ids the core gave ------------------------------------------- */
 
 static void attr_equals(struct play *p, const struct rec_attr *a, uint64_t id)
 {
@@ -381,7 +381,7 @@ static void do_lengths(struct play *p, const struct held *h)
     uint32_t holes = below(p, 2) ? 1 + below(p, length + 1) : 0;
     struct rec_written_length w = {at, known.version, known.epoch + (below(p, 8) == 0), length, holes};
     uint64_t size = at * M_BLOCK + length;
-    struct buf lengths cleanup(buf_fini) = {0};
+    struct buf lengths cleanup(buf_fini) = {};
     if (known.there && !known.epoch)
         return;
     ck_assert_int_eq(rec_written_length_append(&lengths, &w), 0);
@@ -488,7 +488,7 @@ static void do_again(struct play *p, int first)
     EXPECT(p, p->g.m->open.op_count == digest_rows, "repetition of %s changed something\n", message_name(type));
 }
 
-/* --- comparing everything ---------------------------------------------------------------------------------------------------- */
+/* --- comparing everything ---------------------------------------------------------------------------------------- */
 
 static int entry_compare(const void *a, const void *b)
 {

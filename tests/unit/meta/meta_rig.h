@@ -22,7 +22,7 @@
 
 #define UNUSED __attribute__((unused))
 
-/* --- the base ------------------------------------------------------------------------------------------------------------ */
+/* --- the base ---------------------------------------------------------------------------------------------------- */
 
 struct cell {
     uint8_t *key; /* family, key, value in one block */
@@ -118,7 +118,7 @@ static void store_write(struct store *s, struct meta_delta *d)
         added++;
     meta_delta_rewind(d);
     capacity += added;
-    struct cell *cells = malloc(capacity * sizeof(*cells)), last = {0};
+    struct cell *cells = malloc(capacity * sizeof(*cells)), last = {};
     while (meta_delta_next(d, &row)) {
         uint8_t family = (uint8_t)meta_table_family(row.table);
         ck_assert(!last.key || cell_compare(family, row.key, &last) > 0);
@@ -160,7 +160,7 @@ static void store_free(struct store *s)
     for (size_t i = 0; i < s->count; i++)
         free(s->cells[i].key);
     free(s->cells);
-    *s = (struct store){0};
+    *s = (struct store){};
 }
 
 static void UNUSED store_copy(struct store *to, const struct store *from)
@@ -174,7 +174,7 @@ static void UNUSED store_copy(struct store *to, const struct store *from)
     }
 }
 
-/* --- the rig --------------------------------------------------------------------------------------------------------------- */
+/* --- the rig ----------------------------------------------------------------------------------------------------- */
 
 struct rig {
     struct meta *m;
@@ -216,7 +216,7 @@ static void rig_between(struct rig *g)
     uint64_t sequence = g->sequence;
     uint32_t rounds = g->rounds;
     g->inside = true;
-    g->body = (struct buf){0};
+    g->body = (struct buf){};
     meta_request_init(&g->q);
     g->between(g->between_arg);
     meta_request_fini(&g->q);
@@ -386,7 +386,7 @@ static void rig_check_orders(const struct rig *g)
 {
     struct {
         uint64_t inode, epoch;
-    } covered[1024] = {0};
+    } covered[1024] = {};
     for (uint64_t i = 0; i < g->committed; i++) {
         struct redo_reader r;
         struct redo_op op;
@@ -415,7 +415,7 @@ static void rig_fini(struct rig *g)
     store_free(&g->store);
 }
 
-/* --- short forms ------------------------------------------------------------------------------------------------------------- */
+/* --- short forms ------------------------------------------------------------------------------------------------- */
 
 static uint64_t UNUSED make_dir(struct rig *g, uint64_t parent, const char *name)
 {

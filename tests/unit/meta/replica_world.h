@@ -202,7 +202,7 @@ static void world_fini(struct world *w)
 /* As a layout shows it. */
 static struct meta_extent row_of(struct world *w, uint32_t k)
 {
-    struct meta_extent row = {0};
+    struct meta_extent row = {};
     ck_ok(SEND(&w->rig, layout, .inode = w->inode));
     rec_for_each (extent, e, &w->rig.q.response.layout.layout.extents) {
         if (e.block != k)
@@ -336,7 +336,7 @@ static int worker_answer(struct world *w, uint64_t id, uint16_t type, const void
 
 static void report(struct world *w, uint64_t id, uint32_t block, enum replica_cause cause)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     ck_ok(rec_lost_block_append(&list, &(struct rec_lost_block){w->inode, block, row_of(w, block).version}));
     const struct msg_replica_report m = {.worker = id, .cause = cause, .blocks = wire_list_of(&list, 1)};
     w->rig.body.n = 0;
@@ -364,7 +364,7 @@ static void worker_step(struct world *w, uint64_t id)
     k->down = false;
     if (k->late.block.version)
         worker_write(w, id, &k->late);
-    k->late = (struct write){0};
+    k->late = (struct write){};
     for (uint32_t b = 0; b < BLOCKS; b++) {
         w->forfeit[b] |= k->interrupted[b] && !has_witness(w, b, id, true);
         if (k->interrupted[b] || k->missing[b])
@@ -398,7 +398,7 @@ static void cut_power(struct world *w, struct worker *k)
 
 static void lose_block(struct worker *k, uint32_t b)
 {
-    k->now[b] = k->disk[b] = (struct image){0};
+    k->now[b] = k->disk[b] = (struct image){};
     k->missing[b] = k->behind[b] = true;
 }
 

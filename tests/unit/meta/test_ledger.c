@@ -4,7 +4,7 @@
  */
 #include "tests/unit/meta/ledger_lives.h"
 
-/* --- a job that keeps one checkpoint -------------------------------------------------------------------------------- */
+/* --- a job that keeps one checkpoint ----------------------------------------------------------------------------- */
 
 enum style { LATEST = 1, SUCCESS = 2, RENAMED = 4, ASIDE = 8, LARGE_MARKER = 16, RECYCLED = 32, ONE_FILE = 64 };
 static const unsigned styles[] = {LATEST,
@@ -125,7 +125,7 @@ static void rotation(struct world *w)
     life_ends(w);
 }
 
-/* --- beside a file in trouble --------------------------------------------------------------------------------------- */
+/* --- beside a file in trouble ------------------------------------------------------------------------------------ */
 
 static void neighbour_has_trouble(struct world *w)
 {
@@ -208,7 +208,7 @@ static void outrun(struct world *w)
     life_ends(w);
 }
 
-/* --- a job that reuses its names ------------------------------------------------------------------------------------ */
+/* --- a job that reuses its names --------------------------------------------------------------------------------- */
 
 enum reuse { SWAPS, REMOVES_FIRST, MOVES_ASIDE, OVERWRITES_TABLE, REUSES };
 
@@ -308,7 +308,7 @@ static void outrun_pointing(struct world *w)
     life_ends(w);
 }
 
-/* --- commits and successors that cannot arrive ---------------------------------------------------------------------- */
+/* --- commits and successors that cannot arrive ------------------------------------------------------------------- */
 
 static void ending(struct world *w)
 {
@@ -329,7 +329,7 @@ static void ending(struct world *w)
     life_ends(w);
 }
 
-/* --- few names, so that they meet ----------------------------------------------------------------------------------- */
+/* --- few names, so that they meet -------------------------------------------------------------------------------- */
 
 static void does_anything(struct world *w)
 {
@@ -418,7 +418,7 @@ static void direct_writer(struct world *w)
     life_ends(w);
 }
 
-/* --- all of them ---------------------------------------------------------------------------------------------------- */
+/* --- all of them ------------------------------------------------------------------------------------------------- */
 
 static void alone_and_with_neighbours(void (*job)(struct world *), const char *seeds)
 {
@@ -490,7 +490,7 @@ TEST_TIMEOUT(the_object_of_a_direct_writer_stays, 600)
     alone_and_with_neighbours(direct_writer, "12");
 }
 
-/* --- mutants -------------------------------------------------------------------------------------------------------- */
+/* --- mutants ----------------------------------------------------------------------------------------------------- */
 
 static const struct catcher catchers[OF_ORDER] = {
     [always_moves] = {rotation, 12},

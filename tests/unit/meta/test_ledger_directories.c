@@ -125,7 +125,7 @@ SCHEDULE(a_pointer_that_is_removed_and_made_again_never_leaves_the_store)
     expect_files(w, "1 config latest");
 }
 
-/* --- mutants -------------------------------------------------------------------------------------------------------- */
+/* --- mutants ----------------------------------------------------------------------------------------------------- */
 
 static const struct catcher catchers[MUTANTS] = {
     [marker_before_deletions] = {an_overwritten_table_never_shows_its_marker_beside_both_versions_job},

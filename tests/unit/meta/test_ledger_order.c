@@ -113,7 +113,7 @@ static void mount_sends(struct world *w, struct msg_changes m)
 {
     const struct rec_op_head head = w->rig.head;
     m.session = head.session;
-    w->rig.head = (struct rec_op_head){0};
+    w->rig.head = (struct rec_op_head){};
     ck_ok(ask(w, MSG_changes, &m));
     w->rig.head = head;
 }
@@ -433,7 +433,7 @@ SCHEDULE(a_rename_that_is_taken_back_leaves_nothing_blocked)
     check_equal(w);
 }
 
-/* --- directories that are not listed -------------------------------------------------------------------------------- */
+/* --- directories that are not listed ----------------------------------------------------------------------------- */
 
 #define ASKS_FOR(w, wanted, name_, ...)                                                                                \
     EXPECT(w,                                                                                                          \
@@ -461,7 +461,7 @@ SCHEDULE(a_name_is_looked_up_alone_and_its_directory_is_listed_before_a_change)
     removes(w, "a", false);
 }
 
-/* --- mutants -------------------------------------------------------------------------------------------------------- */
+/* --- mutants ----------------------------------------------------------------------------------------------------- */
 
 static const struct catcher catchers[MUTANTS] = {
     [before_rename] = {the_old_key_of_a_sparse_file_waits_for_its_new_one_job},

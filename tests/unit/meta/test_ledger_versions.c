@@ -209,7 +209,7 @@ SCHEDULE(a_closed_file_whose_write_has_failed_spills_for_the_next_writer)
     check_readable(w, f);
 }
 
-/* --- logs ----------------------------------------------------------------------------------------------------------- */
+/* --- logs -------------------------------------------------------------------------------------------------------- */
 
 static void appends(struct world *w, const char *key)
 {
@@ -338,7 +338,7 @@ SCHEDULE(a_file_that_is_replaced_faster_than_its_delay_arrives)
     EXPECT(w, has(w, "state.tmp"), "each new version begins the delay again");
 }
 
-/* --- flushes -------------------------------------------------------------------------------------------------------- */
+/* --- flushes ----------------------------------------------------------------------------------------------------- */
 
 SCHEDULE(a_flush_keeps_the_file_that_it_waits_for)
 {
@@ -382,7 +382,7 @@ SCHEDULE(a_flush_of_one_open_file_sends_no_other)
            "it sends other files");
 }
 
-/* --- mutants -------------------------------------------------------------------------------------------------------- */
+/* --- mutants ----------------------------------------------------------------------------------------------------- */
 
 static const struct catcher catchers[MUTANTS] = {
     [adopts_always] = {a_sealed_version_arrives_although_its_file_has_grown_and_spilled_job},

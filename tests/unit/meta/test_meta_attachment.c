@@ -8,7 +8,7 @@ static struct rig g;
 
 static int attachment_at(uint64_t parent, const char *name, uint8_t mode, uint32_t flags)
 {
-    struct buf params cleanup(buf_fini) = {0};
+    struct buf params cleanup(buf_fini) = {};
     const struct rec_attachment_param p = {TEXT("endpoint"), TEXT("http://store")}, q = {TEXT("secret_key"), TEXT("s")};
     ck_assert_int_eq(rec_attachment_param_append(&params, &p), 0);
     ck_assert_int_eq(rec_attachment_param_append(&params, &q), 0);
@@ -31,7 +31,7 @@ static void set_flags(uint64_t inode, uint32_t off)
     uint8_t key[META_KEY_MAX], value[META_INODE_MAX];
     rig_commit(&g);
     rig_flush(&g);
-    struct buf row cleanup(buf_fini) = {0};
+    struct buf row cleanup(buf_fini) = {};
     ck_assert_int_eq(store_get(&g.store, META_FAMILY_inode, key_of(key, meta_key_inode(inode, key)), false, &row), 0);
     ck_assert_int_eq(meta_inode_decode(inode, key_of(row.p, (uint32_t)row.n), &i), 0);
     i.flags &= ~off;
@@ -60,7 +60,7 @@ static bool note_worker(void *arg, const struct meta_worker_row *row)
 
 static struct found find(void)
 {
-    struct found f = {0};
+    struct found f = {};
     meta_attachments(g.m, note_attachment, &f);
     meta_workers(g.m, note_worker, &f);
     return f;
@@ -86,7 +86,7 @@ TEST(meta_attachment_row_stands_in_every_list_once_it_is_committed)
     uint64_t before = meta_attachments_version(g.m);
     uint64_t dir = attached("m", ATTACHMENT_CACHE, ATTACHMENT_WRITABLE, &id);
     ck_assert_uint_eq(g.q.response.attachment_add.attr.flags & INODE_LISTING_UNKNOWN, INODE_LISTING_UNKNOWN);
-    ck_assert_int_eq(SEND(&g, attachment_list, .head = {0}), 0);
+    ck_assert_int_eq(SEND(&g, attachment_list, .head = {}), 0);
     ck_assert(g.q.response.attachment_list.attachments.count == 1 && g.q.depends > 0);
     rec_for_each (attachment, m, &g.q.response.attachment_list.attachments) {
         ck_assert(m.attachment == id && m.inode == dir && m.params.count == 2 && text_equal(m.path, TEXT("/m")));
@@ -111,10 +111,10 @@ TEST(meta_attachment_row_stands_in_every_list_once_it_is_committed)
     attached("n", ATTACHMENT_SCRATCH, 0, &second);
     ck_assert_uint_gt(second, id);
     uint64_t number = meta_batch_now(g.m).number;
-    ck_assert_int_eq(SEND(&g, attachment_list, .head = {0}), 0);
+    ck_assert_int_eq(SEND(&g, attachment_list, .head = {}), 0);
     ck_assert_uint_eq(g.q.response.attachment_list.attachments.count, 2);
     meta_batch_undo(g.m, number);
-    ck_assert_int_eq(SEND(&g, attachment_list, .head = {0}), 0);
+    ck_assert_int_eq(SEND(&g, attachment_list, .head = {}), 0);
     ck_assert_uint_eq(g.q.response.attachment_list.attachments.count, 1);
     rig_fini(&g);
 }
@@ -248,7 +248,7 @@ static struct text value_of(const struct meta_attachment_row *row, const char *w
 TEST(meta_attachment_update_replaces_what_it_names_and_keeps_the_rest)
 {
     uint32_t id;
-    struct buf b = {0};
+    struct buf b = {};
     const struct rec_attachment_param first[] = {{TEXT("region"), TEXT("eu")}, {TEXT("access_key"), TEXT("old")}},
                                       then[] = {{TEXT("access_key"), TEXT("new")},
                                                 {TEXT("region"), TEXT("")},

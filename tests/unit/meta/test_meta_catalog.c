@@ -145,7 +145,7 @@ static void list_crowd_again(void)
 
 static void renew_crowd(void)
 {
-    struct buf all cleanup(buf_fini) = {0}, uses cleanup(buf_fini) = {0};
+    struct buf all cleanup(buf_fini) = {}, uses cleanup(buf_fini) = {};
     client_catalog_begin_renewal(crowd.catalog, g.as_of_ns, &all);
     const struct rec_catalog_use *use = (const void *)all.p;
     const uint32_t count = (uint32_t)(all.n / sizeof(*use));
@@ -507,12 +507,12 @@ TEST(a_changed_file_outdates_the_tickets_of_its_directory_and_any_number_of_load
 /* All zero: it gets none. */
 static struct catalog_state renewed(const char *path)
 {
-    struct buf paths cleanup(buf_fini) = {0};
+    struct buf paths cleanup(buf_fini) = {};
     rec_catalog_path_append(&paths, &(struct rec_catalog_path){TEXT("/m/none/")});
     rec_catalog_path_append(&paths, &(struct rec_catalog_path){text_of(path), 1});
     renew_session();
     ck_assert_int_eq(SEND(&g, catalog_renew, .paths = wire_list_of(&paths, 2)), 0);
-    struct catalog_state s = {0};
+    struct catalog_state s = {};
     rec_for_each (catalog_path_state, e, &g.q.response.catalog_renew.states) {
         ck_assert_uint_eq(e.index, 1);
         s = catalog_state_decode(e.state.p, e.state.n);
@@ -601,7 +601,7 @@ TEST(a_second_change_waits_for_a_loader_too_and_later_ones_do_not)
 /* Returns the inode of its object, or 0. */
 static uint64_t resolved(const char *name)
 {
-    struct buf paths cleanup(buf_fini) = {0};
+    struct buf paths cleanup(buf_fini) = {};
     uint64_t inode = 0;
     rec_catalog_path_append(&paths, &(struct rec_catalog_path){TEXT("/m/"), 1, text_of(name)});
     renew_session();

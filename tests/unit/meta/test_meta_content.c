@@ -82,7 +82,7 @@ static struct rec_extent granted(struct file f, uint32_t block)
 /* holes: one more than there are; 0: nothing is said of them */
 static int commit_holes(struct file f, const struct rec_extent *e, uint32_t length, uint64_t size, uint32_t holes)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     const struct rec_written_length w = {e->block, e->version, e->epoch, length, holes};
     ck_assert_int_eq(rec_written_length_append(&b, &w), 0);
     return SEND(&g, write_commit, .inode = f.inode, .handle = f.handle, .valid = COMMIT_LENGTHS | COMMIT_SIZE,
@@ -493,7 +493,7 @@ static void tell(void *arg, const struct meta_effect *e)
 TEST(meta_content_new_size_takes_rows_behind_it_and_ends_every_grant)
 {
     start();
-    struct told told = {0};
+    struct told told = {};
     meta_on_effect(g.m, tell, &told);
     struct file f = create("f");
     struct rec_extent e[4];
@@ -653,7 +653,7 @@ TEST(meta_content_an_ended_session_loses_its_grants_by_an_epoch)
     rig_fini(&g);
 }
 
-/* --- the space a file takes --------------------------------------------------------------------------------------------- */
+/* --- the space a file takes -------------------------------------------------------------------------------------- */
 
 static uint64_t bytes_of(uint64_t inode)
 {

@@ -40,7 +40,7 @@ static uint64_t users_dir(const char *name)
 /* Returns why the session has ended, or 0. */
 static uint32_t log_mkdir(uint32_t uid, uint64_t parent, uint64_t id)
 {
-    struct buf body cleanup(buf_fini) = {0}, list cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {}, list cleanup(buf_fini) = {};
     ck_ok(msg_mkdir_encode(&(struct msg_mkdir){{.uid = uid}, parent, TEXT("x")}, &body));
     ck_ok(rec_change_append(
         &list, &(struct rec_change){1, MSG_mkdir, key_of(body.p, (uint32_t)body.n), 1, id, META_BLOCK_SHIFT}));
@@ -71,7 +71,7 @@ TEST(only_an_empty_and_plain_directory_of_the_user_can_be_claimed)
 
 static void add_change(struct buf *list, struct rec_change change, const void *message)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     ck_ok(wire_encode(message_desc(change.type), message, &body));
     change.body = key_of(body.p, (uint32_t)body.n);
     change.time_ns = 1;
@@ -81,7 +81,7 @@ static void add_change(struct buf *list, struct rec_change change, const void *m
 
 static void log_change(struct rec_change change, const void *message)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     add_change(&list, change, message);
     ck_ok(tell_as(USER, 0, (struct msg_changes){.changes = wire_list_of(&list, 1)}));
     ck_assert_uint_eq(answer->ended, 0);
@@ -90,7 +90,7 @@ static void log_change(struct rec_change change, const void *message)
 TEST(one_message_commits_many_files_whose_extents_are_only_in_the_database)
 {
     enum { FILES = 100 };
-    struct buf list cleanup(buf_fini) = {0}, lengths cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {}, lengths cleanup(buf_fini) = {};
     uint8_t worker[8];
     rig_init(g, NULL);
     const uint64_t own = users_dir("own");
@@ -134,7 +134,7 @@ static void spread_further(void *arg, struct meta_spread *s)
 
 TEST(a_repair_waits_until_the_directory_is_given_back)
 {
-    struct buf blocks cleanup(buf_fini) = {0};
+    struct buf blocks cleanup(buf_fini) = {};
     uint8_t worker[8];
     rig_init(g, NULL);
     const uint64_t own = users_dir("own"), owner = g->head.session;
@@ -168,7 +168,7 @@ static void count_note(void *arg, uint64_t inode)
 
 static void report(uint64_t worker, enum replica_cause cause, struct rec_lost_block block)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     ck_ok(rec_lost_block_append(&list, &block));
     ck_ok(SEND(g, replica_report, worker, cause, wire_list_of(&list, 1)));
 }
@@ -194,7 +194,7 @@ static struct rec_lost_block claim_with_replicas(uint64_t own, unsigned *notes)
 /* The workers 901 and 902 have got it. */
 static void log_written(uint64_t own, struct rec_lost_block b)
 {
-    struct buf lengths cleanup(buf_fini) = {0};
+    struct buf lengths cleanup(buf_fini) = {};
     uint8_t workers[16];
     put_le64(workers, 901);
     put_le64(workers + 8, 902);
@@ -215,7 +215,7 @@ static void log_written(uint64_t own, struct rec_lost_block b)
 TEST(a_report_about_a_delegated_directory_recalls_it_for_the_repair_and_marks_nothing_stale)
 {
     for (enum replica_cause cause = REPLICA_INTERRUPTED; cause <= REPLICA_MISSING; cause++) {
-        struct buf blocks cleanup(buf_fini) = {0};
+        struct buf blocks cleanup(buf_fini) = {};
         unsigned notes = 0;
         rig_init(g, NULL);
         const uint64_t own = users_dir("own"), owner = g->head.session;
@@ -270,7 +270,7 @@ TEST(a_change_outside_its_directories_ids_or_user_ends_the_session)
 
 static void log_next(uint16_t type, const void *message, uint64_t id)
 {
-    struct buf body cleanup(buf_fini) = {0}, list cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {}, list cleanup(buf_fini) = {};
     uint64_t number = answer->done + 1;
     ck_ok(wire_encode(message_desc(type), message, &body));
     ck_ok(rec_change_append(

@@ -91,7 +91,7 @@ static struct rec_extent first_extent(void)
 /* Returns whether the row has taken it. */
 static bool offer(uint64_t version, uint32_t length, struct rec_lineage lineage)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     ck_ok(rec_found_replica_append(&list, &(struct rec_found_replica){inode, 0, version, version, length, lineage}));
     ck_ok(SEND(&g, replica_found, NEW, wire_list_of(&list, 1)));
     return first_extent().replicas.n == 2 * sizeof(uint64_t);
@@ -99,7 +99,7 @@ static bool offer(uint64_t version, uint32_t length, struct rec_lineage lineage)
 
 TEST(a_restored_row_takes_only_a_replica_with_its_content)
 {
-    struct buf lengths cleanup(buf_fini) = {0};
+    struct buf lengths cleanup(buf_fini) = {};
     start();
     const uint64_t handle = open_to_write();
     ck_ok(SEND(&g, write_grant, .inode = inode, .handle = handle, .count = 1));
@@ -111,7 +111,7 @@ TEST(a_restored_row_takes_only_a_replica_with_its_content)
                .size = 100, .lengths = wire_list_of(&lengths, 1)));
     ck_assert(!offer(v + 2, 100, (struct rec_lineage){v})); /* no restore */
     ck_ok(rig_inner(&g, META_OP_incarnation, 3));
-    ck_assert(!offer(v + 2, 100, (struct rec_lineage){0}));                           /* an unfinished copy */
+    ck_assert(!offer(v + 2, 100, (struct rec_lineage){}));                            /* an unfinished copy */
     ck_assert(!offer(v + 2, 100, (struct rec_lineage){v + 1}));                       /* written since */
     ck_assert(!offer(v + 2, 99, (struct rec_lineage){v}));                            /* cut since */
     ck_assert(!offer(v - 1, 100, (struct rec_lineage){v - 1}));                       /* stale */

@@ -13,7 +13,7 @@ static struct rig g;
 
 static int attach(const char *name, const char *uri, const char *limit)
 {
-    struct buf params cleanup(buf_fini) = {0};
+    struct buf params cleanup(buf_fini) = {};
     if (limit)
         ck_ok(rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("evict"), text_of(limit)}));
     return SEND(&g, attachment_add, .parent = META_ROOT, .name = text_of(name), .path = TEXT("/m"), .uri = text_of(uri),
@@ -34,7 +34,7 @@ static int make(uint64_t dir, const char *name)
 
 TEST(only_new_scratch_space_evicts)
 {
-    struct buf params cleanup(buf_fini) = {0};
+    struct buf params cleanup(buf_fini) = {};
     const uint64_t top = begin();
     ck_assert_int_eq(SEND(&g, quota_set, .inode = top, .flags = QUOTA_REMOVE), -EBUSY);
     ck_assert_int_eq(attach("a", "hf://", "1MiB"), -EINVAL);

@@ -6,7 +6,7 @@ static struct rig g;
 
 TEST(a_cold_name_and_its_inode_come_in_one_trip)
 {
-    rig_init(&g, &(struct meta_options){0});
+    rig_init(&g, &(struct meta_options){});
     const uint64_t dir = make_dir(&g, META_ROOT, "d");
     const uint64_t a = make_file(&g, dir, "a"), b = make_file(&g, dir, "b");
     rig_commit(&g);
@@ -27,7 +27,7 @@ TEST(a_cold_name_and_its_inode_come_in_one_trip)
 
 TEST(the_inode_that_comes_along_does_not_hide_a_newer_one)
 {
-    rig_init(&g, &(struct meta_options){0});
+    rig_init(&g, &(struct meta_options){});
     const uint64_t dir = make_dir(&g, META_ROOT, "d"), a = make_file(&g, dir, "a");
     rig_commit(&g);
     rig_flush(&g);
@@ -59,7 +59,7 @@ static int covering_scan(void *context, enum meta_family family, struct text pre
 /* Of the wanted inodes the first ones are there, each with its key as its value. */
 static void fetch_inodes(uint64_t first, uint32_t wanted, uint32_t there)
 {
-    struct store store = {0};
+    struct store store = {};
     struct meta_request q;
     meta_request_init(&q);
     for (uint32_t i = 0; i < wanted; i++) {

@@ -44,7 +44,7 @@ static void pass_periods(unsigned count)
 
 static void begin_with(const char *uri, uint8_t mode, uint32_t flags)
 {
-    struct buf params cleanup(buf_fini) = {0};
+    struct buf params cleanup(buf_fini) = {};
     rig_init(&g, &(struct meta_options){.lease_ms = 3000, .session_ms = 60000});
     if (mode == ATTACHMENT_CACHE)
         ck_ok(
@@ -209,7 +209,7 @@ TEST(a_listed_directory_stays_whole_while_anything_below_it_is_used)
 
 TEST(a_use_after_the_scan_counts_however_late_the_worker_comes_back)
 {
-    struct buf files cleanup(buf_fini) = {0};
+    struct buf files cleanup(buf_fini) = {};
     begin();
     const uint64_t first = import(top, 2, false, false);
     pass_periods(2);
@@ -422,7 +422,7 @@ TEST(more_mounts_get_fewer_queries_at_a_time)
 {
     for (uint32_t mounts = 1000; mounts <= 10000; mounts *= 10) {
         struct mounted t cleanup(mounted_fini) = {.mounts = mounts};
-        struct buf list cleanup(buf_fini) = {0};
+        struct buf list cleanup(buf_fini) = {};
         for (uint64_t directory = 1; directory < 100000; directory++)
             ck_assert(!mounted_query(&t, directory));
         ck_ok(mounted_list(&t, 0, &list));
@@ -432,7 +432,7 @@ TEST(more_mounts_get_fewer_queries_at_a_time)
 
 TEST(a_resolved_batch_and_an_open_without_a_handle_count_as_uses)
 {
-    struct buf paths cleanup(buf_fini) = {0};
+    struct buf paths cleanup(buf_fini) = {};
     begin();
     const uint64_t first = import(top, 200, false, false);
     pass_periods(2);
@@ -525,7 +525,7 @@ TEST(a_writable_attachment_keeps_its_changes_and_all_its_files_while_it_has_unsa
 
 TEST(a_directory_that_loses_a_file_loses_the_bookmark_of_its_listing)
 {
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     struct rec_record record;
     begin();
     const char slot = (char)top;
@@ -544,7 +544,7 @@ TEST(a_directory_that_loses_a_file_loses_the_bookmark_of_its_listing)
 TEST(a_response_of_the_store_does_not_count_once_its_name_may_be_forgotten)
 {
     struct meta_request q;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     begin();
     meta_request_init(&q);
     ck_ok(msg_lookup_encode(&(struct msg_lookup){.parent = top, .name = TEXT("f0000")}, &body));

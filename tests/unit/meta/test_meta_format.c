@@ -38,7 +38,7 @@ static void exact(const uint8_t *row, uint32_t n, int (*decode)(struct text valu
     free(copy);
 }
 
-/* --- inode ------------------------------------------------------------------------------------------------------------------ */
+/* --- inode ------------------------------------------------------------------------------------------------------- */
 
 static int decode_inode(struct text v)
 {
@@ -215,7 +215,7 @@ TEST(meta_format_refuses_presence_and_flag_bits_it_does_not_know)
     ck_assert_int_eq(decode_inode(bytes(row, n)), -CV_FORMAT_TOO_NEW);
 }
 
-/* --- the others ------------------------------------------------------------------------------------------------------------- */
+/* --- the others -------------------------------------------------------------------------------------------------- */
 
 static int decode_dentry(struct text v)
 {
@@ -428,7 +428,7 @@ TEST(meta_format_keys_sort_as_numbers_and_know_their_shape)
     ck_assert_str_eq(meta_family_name(META_FAMILY_queue), "queue");
 }
 
-/* --- redo ------------------------------------------------------------------------------------------------------------------- */
+/* --- redo -------------------------------------------------------------------------------------------------------- */
 
 /* A small record: one operation, an inode row and a removed name. */
 static uint32_t small_record(uint8_t *p)

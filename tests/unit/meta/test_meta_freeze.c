@@ -49,7 +49,7 @@ static bool is_read_as(const char *etag, const char *version)
 {
     ck_assert_int_eq(look(&g, top, "f"), 0);
     const struct msg_origin m = {g.q.response.lookup.attr.inode};
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     meta_request_reset(&g.q);
     ck_assert_int_eq(msg_origin_encode(&m, &body) ?: meta_request_decode(&g.q, MSG_origin, body.p, body.n), 0);
     ck_assert_int_eq(rig_run(&g, &g.q), 0);
@@ -98,7 +98,7 @@ TEST(meta_freeze_ends_only_the_round_that_was_closed)
 
 TEST(meta_freeze_takes_no_import_once_it_is_closed)
 {
-    struct meta_changes changes cleanup(meta_changes_fini) = {0};
+    struct meta_changes changes cleanup(meta_changes_fini) = {};
     start();
     ck_assert_int_eq(step(FREEZE_LISTING, 1) ?: step(FREEZE_CLOSED, 1), 0);
     ck_assert_int_eq(import_file("a", "", NULL), -CV_BUSY);

@@ -12,7 +12,7 @@
 
 #define MS 1000000ull
 
-/* --- the store, and what it had when ------------------------------------------------------------------------------------------ */
+/* --- the store, and what it had when ----------------------------------------------------------------------------- */
 
 #define TOP   6
 #define BELOW 3
@@ -93,7 +93,7 @@ static bool was_so(const struct world *w, uint32_t path, int state, uint64_t fro
     return false;
 }
 
-/* --- the daemon ------------------------------------------------------------------------------------------------------------------ */
+/* --- the daemon -------------------------------------------------------------------------------------------------- */
 
 static uint32_t number_of(struct text name)
 {
@@ -185,7 +185,7 @@ static int finish(struct world *w, int r)
     return r;
 }
 
-/* --- clients ---------------------------------------------------------------------------------------------------------------------- */
+/* --- clients ----------------------------------------------------------------------------------------------------- */
 
 static void expect(struct world *w, uint32_t path, int state, uint64_t as_of, uint32_t lease_ms)
 {
@@ -224,7 +224,7 @@ static void look_up(struct world *w)
 
 static void list_top(struct world *w)
 {
-    bool seen[TOP] = {0};
+    bool seen[TOP] = {};
     w->g.as_of_ns = w->now_ns;
     ck_assert_int_eq(finish(w, SEND(&w->g, readdir, .inode = w->top, .flags = READDIR_ATTR)), 0);
     const struct msg_readdir_response *a = &w->g.q.response.readdir;
@@ -240,7 +240,7 @@ static void list_top(struct world *w)
 static void play(uint64_t seed, const char *staleness, uint64_t ms, uint32_t slots)
 {
     struct world w = {.seed = seed, .prng = {seed}, .now_ns = 1000 * MS, .staleness_ns = ms * MS};
-    struct buf params = {0};
+    struct buf params = {};
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_staleness"), text_of(staleness)});
     rig_init(&w.g, &(struct meta_options){.lease_ms = 30, .fresh_slots = slots});
     w.g.evict_chance = seed % 3 ? 0 : 20;
@@ -287,13 +287,13 @@ TEST(meta_fresh_keeps_its_promise_when_it_forgets_what_was_compared)
     }
 }
 
-/* --- single rules ------------------------------------------------------------------------------------------------------------------- */
+/* --- single rules ------------------------------------------------------------------------------------------------ */
 
 static struct rig g;
 
 static uint64_t attached(const char *staleness)
 {
-    struct buf params = {0};
+    struct buf params = {};
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_staleness"), text_of(staleness)});
     rig_init(&g, &(struct meta_options){.lease_ms = 1000});
     int r = SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"), .uri = TEXT("s3://b"),

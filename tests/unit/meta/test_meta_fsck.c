@@ -40,7 +40,7 @@ TEST(meta_fsck_finds_and_forgets_what_only_the_tree_believes)
     ck_assert_int_eq(look(&g, invents, "ghost"), 0);
     repair_memory(FSCK_DIRECTORY, lacks);
     repair_memory(FSCK_DIRECTORY, invents);
-    tree_put_node(&g.m->tree, f, false, (struct text){0}, 0);
+    tree_put_node(&g.m->tree, f, false, (struct text){}, 0);
     repair_memory(FSCK_ONE, f);
     ck_assert_int_eq(look(&g, lacks, "f"), 0);
     ck_assert_int_eq(look(&g, invents, "ghost"), -ENOENT);

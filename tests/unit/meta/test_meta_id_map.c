@@ -26,7 +26,7 @@ static void begin(void)
 static void end(void)
 {
     buf_fini(&map);
-    map = (struct buf){0};
+    map = (struct buf){};
     rig_fini(&g);
 }
 

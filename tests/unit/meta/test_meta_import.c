@@ -329,7 +329,7 @@ static void expect_changes(struct meta_changes *c, const char *expected)
 static void list_all(uint64_t d, const struct meta_import_name *names, uint32_t count, struct meta_changes *changes,
                      bool look_only)
 {
-    const char *listed[8] = {0};
+    const char *listed[8] = {};
     for (uint32_t i = 0; i < count; i++)
         listed[i] = names[i].name.p;
     last = (struct meta_import){.directory = d,
@@ -354,7 +354,7 @@ static void list_all(uint64_t d, const struct meta_import_name *names, uint32_t 
 TEST(meta_import_reports_what_is_otherwise_there_and_may_leave_it_so)
 {
     uint64_t top = start(ATTACHMENT_WRITABLE);
-    struct meta_changes c = {0};
+    struct meta_changes c = {};
     struct meta_import_name before[] = {file("same", 1, "e"), file("other", 2, "e"), file("gone", 3, "e"),
                                         file("mine", 4, "e"), dir("d")};
     list_all(top, before, 5, &c, true);
@@ -508,7 +508,7 @@ TEST(meta_import_adds_to_a_writeback_attachment_until_a_directory_is_known_and_n
     rig_fini(&g);
 }
 
-/* --- a store that changes all the time ---------------------------------------------------------------------------------------- */
+/* --- a store that changes all the time --------------------------------------------------------------------------- */
 
 #define STORE 40
 
@@ -611,7 +611,7 @@ static void compare_bucket(struct bucket *b, uint64_t top)
 
 static void play(uint64_t seed)
 {
-    struct bucket b = {0};
+    struct bucket b = {};
     uint64_t top = start(0);
     g.prng.state = seed;
     g.evict_chance = 4;
@@ -660,7 +660,7 @@ TEST_TIMEOUT(meta_import_ends_with_what_the_store_has_whatever_happens_on_the_wa
         play(seed);
 }
 
-/* --- what a worker holds ------------------------------------------------------------------------------------------------------ */
+/* --- what a worker holds ----------------------------------------------------------------------------------------- */
 
 static uint32_t place(void *arg, uint64_t inode, uint32_t block, uint64_t near, uint32_t max, uint64_t *ret)
 {
@@ -670,7 +670,7 @@ static uint32_t place(void *arg, uint64_t inode, uint32_t block, uint64_t near, 
 
 static uint8_t verdict(uint64_t worker, uint64_t inode, uint32_t block, uint64_t version, uint64_t epoch)
 {
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     const struct rec_held_block h = {inode, block, version, epoch};
     ck_assert_int_eq(rec_held_block_append(&b, &h), 0);
     ck_assert_int_eq(SEND(&g, blocks_check, .worker = worker, .blocks = wire_list_of(&b, 1)), 0);
@@ -801,7 +801,7 @@ static void invent_time(uint64_t inode, int64_t time_ns, uint32_t ufs_flags)
 {
     struct meta_inode i;
     uint8_t key[META_KEY_MAX], value[META_INODE_MAX];
-    struct buf row cleanup(buf_fini) = {0};
+    struct buf row cleanup(buf_fini) = {};
     rig_commit(&g);
     rig_flush(&g);
     ck_assert_int_eq(store_get(&g.store, META_FAMILY_inode, key_of(key, meta_key_inode(inode, key)), false, &row), 0);

@@ -87,7 +87,7 @@ TEST(block_versions_and_epochs_of_a_later_incarnation_are_above_all_of_an_earlie
 
 TEST(a_namespace_that_begins_in_a_later_incarnation_begins_with_its_ids)
 {
-    struct store store = {0};
+    struct store store = {};
     g = (struct rig){.base = store_base(&store)};
     meta_request_init(&g.q);
     ck_assert_int_eq(meta_new(NULL, &g.base, &g.m), 0);

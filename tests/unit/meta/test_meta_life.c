@@ -8,7 +8,7 @@
 
 static struct rig g;
 
-/* --- preparing ---------------------------------------------------------------------------------------------------------------- */
+/* --- preparing --------------------------------------------------------------------------------------------------- */
 
 /* Everything is in the base only, and the base answers nothing from memory. */
 static void cold(void)
@@ -97,7 +97,7 @@ TEST(meta_life_an_execution_without_its_rows_goes_back_and_changes_nothing)
     /* Meanwhile somebody else changes a row and the delta is written: what was fetched is stale. */
     struct meta_request other;
     meta_request_init(&other);
-    struct buf body = {0};
+    struct buf body = {};
     struct msg_setattr change = {.inode = META_ROOT, .valid = SETATTR_MODE, .mode = 0700, .head = g.head};
     change.head.slot = 5;
     change.head.sequence = 1;
@@ -161,7 +161,7 @@ TEST(meta_life_errors_of_the_base_reach_the_caller_and_damage_is_reported)
     rig_fini(&g);
 }
 
-/* --- ids ----------------------------------------------------------------------------------------------------------------------- */
+/* --- ids --------------------------------------------------------------------------------------------------------- */
 
 TEST(meta_life_ids_come_from_committed_grants_only)
 {
@@ -193,7 +193,7 @@ TEST(meta_life_ids_come_from_committed_grants_only)
     rig_fini(&g);
 }
 
-/* --- what answers depend on -------------------------------------------------------------------------------------------------------- */
+/* --- what answers depend on -------------------------------------------------------------------------------------- */
 
 TEST(meta_life_responses_depend_on_the_batches_they_read)
 {
@@ -238,7 +238,7 @@ TEST(meta_life_responses_depend_on_the_batches_they_read)
     rig_fini(&g);
 }
 
-/* --- batches, following --------------------------------------------------------------------------------------------------------------- */
+/* --- batches, following ------------------------------------------------------------------------------------------ */
 
 static struct meta_effect effects[64];
 static int effect_count;
@@ -286,7 +286,7 @@ TEST(meta_life_a_follower_refuses_what_it_cannot_read_and_applies_nothing_of_it)
     rig_init(&g, NULL);
     make_file(&g, META_ROOT, "f");
     rig_commit(&g);
-    struct store store = {0};
+    struct store store = {};
     struct meta_base base = store_base(&store);
     struct meta *m;
     uint64_t chain = 0;
@@ -395,14 +395,14 @@ TEST(meta_life_requests_of_other_kinds_are_refused)
     ck_assert_int_eq(meta_request_decode(&q, 0x7777, "", 0), -CV_UNKNOWN_MESSAGE);
     ck_assert_int_eq(meta_request_decode(&q, MSG_lookup, "abc", 3), -CV_BAD_MESSAGE);
     struct msg_lookup msg = {.head = {.groups = TEXT("abc")}, .parent = 1, .name = TEXT("x")};
-    struct buf b = {0};
+    struct buf b = {};
     ck_assert_int_eq(msg_lookup_encode(&msg, &b), 0);
     ck_assert_int_eq(meta_request_decode(&q, MSG_lookup, b.p, b.n),
                      -CV_BAD_MESSAGE); /* groups come in fours of bytes */
     buf_fini(&b);
     meta_request_fini(&q);
     /* Nothing works before there is a root. */
-    struct store store = {0};
+    struct store store = {};
     struct rig r = {.base = store_base(&store)};
     ck_assert_int_eq(meta_new(NULL, &r.base, &r.m), 0);
     meta_lead(r.m, 1);

@@ -17,7 +17,7 @@ static struct rec_lock byte(uint64_t at, uint8_t type)
 /* Returns how many were refused. */
 static uint32_t tell(int who, const struct rec_lock *held, bool idle)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     if (held)
         ck_ok(rec_lock_append(&list, held));
     g.head.session = sessions[who];
@@ -47,7 +47,7 @@ static int ask(int who, uint8_t action, uint64_t at, uint8_t type)
 
 static bool woken(int who)
 {
-    struct buf tickets cleanup(buf_fini) = {0};
+    struct buf tickets cleanup(buf_fini) = {};
     ck_ok(meta_locks_woken(g.m, sessions[who], &seen[who], &tickets));
     return tickets.n > 0;
 }

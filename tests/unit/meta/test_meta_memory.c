@@ -5,12 +5,12 @@
 #include <dirent.h>
 #include <malloc.h>
 
-/* --- arena ------------------------------------------------------------------------------------------------------------------ */
+/* --- arena ------------------------------------------------------------------------------------------------------- */
 
 TEST(meta_arena_gives_objects_that_do_not_overlap)
 {
     enum { N = 20000 };
-    struct arena a = {0};
+    struct arena a = {};
     struct prng prng = {3};
     static uint32_t handles[N], sizes[N];
     for (int i = 0; i < 200000; i++) {
@@ -49,7 +49,7 @@ TEST(meta_arena_gives_objects_that_do_not_overlap)
 
 TEST(meta_arena_keeps_its_limit_and_passes_slabs_from_one_size_to_another)
 {
-    struct arena a = {0};
+    struct arena a = {};
     uint32_t last = 0, n = 0;
     for (uint32_t h; (h = arena_alloc(&a, 64, 2)) != 0; n++) {
         struct arena_object *o = arena_at(&a, h);
@@ -73,7 +73,7 @@ TEST(meta_arena_keeps_its_limit_and_passes_slabs_from_one_size_to_another)
 TEST(meta_pages_lie_outside_the_heap)
 {
     enum { HUGE_PAGE = 2 << 20 };
-    struct pages p = {0};
+    struct pages p = {};
     const struct mallinfo2 before = mallinfo2();
     for (int i = 0; i < 16; i++) {
         uint8_t *page = pages_take(&p, HUGE_PAGE);
@@ -85,7 +85,7 @@ TEST(meta_pages_lie_outside_the_heap)
     pages_fini(&p);
 }
 
-/* --- tree ------------------------------------------------------------------------------------------------------------------- */
+/* --- tree -------------------------------------------------------------------------------------------------------- */
 
 static uint32_t name_hash(uint64_t parent, struct text name)
 {
@@ -286,7 +286,7 @@ TEST(meta_tree_equals_a_plain_array_under_random_use)
     tree_fini(&t);
 }
 
-/* --- order ------------------------------------------------------------------------------------------------------------------ */
+/* --- order ------------------------------------------------------------------------------------------------------- */
 
 static int text_sort(const void *a, const void *b)
 {
@@ -295,7 +295,7 @@ static int text_sort(const void *a, const void *b)
 
 static void order_test(bool sorted, uint32_t n)
 {
-    struct order o = {0};
+    struct order o = {};
     struct prng prng = {n};
     struct row *rows = calloc(n, sizeof(*rows)), **by_key = calloc(n, sizeof(*by_key));
     char *keys = calloc(n, 32);
@@ -306,7 +306,7 @@ static void order_test(bool sorted, uint32_t n)
         ck_assert_int_eq(order_insert(&o, &rows[i]), 0);
     }
     qsort(by_key, n, sizeof(*by_key), text_sort);
-    struct order_cursor c = order_seek(&o, META_FAMILY_dentry, (struct text){0});
+    struct order_cursor c = order_seek(&o, META_FAMILY_dentry, (struct text){});
     for (uint32_t i = 0; i < n; i++, order_next(&c))
         ck_assert_ptr_eq(order_get(&c), by_key[i]);
     ck_assert_ptr_null(order_get(&c));
@@ -341,7 +341,7 @@ TEST(meta_order_gives_rows_in_order_of_keys)
 TEST(meta_order_takes_runs_of_neighbours_in_any_place)
 {
     enum { N = 6000 };
-    struct order o = {0};
+    struct order o = {};
     struct prng prng = {9};
     static struct row rows[N];
     static char keys[N][16];
@@ -356,9 +356,9 @@ TEST(meta_order_takes_runs_of_neighbours_in_any_place)
             ck_assert_int_eq(order_insert(&o, &rows[n]), 0);
         }
     }
-    struct text last = {0};
+    struct text last = {};
     uint32_t count = 0;
-    for (struct order_cursor c = order_seek(&o, META_FAMILY_dentry, (struct text){0}); order_get(&c); order_next(&c)) {
+    for (struct order_cursor c = order_seek(&o, META_FAMILY_dentry, (struct text){}); order_get(&c); order_next(&c)) {
         ck_assert_int_gt(text_compare(row_key(order_get(&c)), last), 0);
         last = row_key(order_get(&c));
         count++;
@@ -367,7 +367,7 @@ TEST(meta_order_takes_runs_of_neighbours_in_any_place)
     order_fini(&o);
 }
 
-/* --- delta ------------------------------------------------------------------------------------------------------------------ */
+/* --- delta ------------------------------------------------------------------------------------------------------- */
 
 TEST(meta_delta_gives_each_key_once_sorted_with_the_last_value)
 {

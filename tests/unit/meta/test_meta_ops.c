@@ -197,7 +197,7 @@ TEST(meta_ops_link_up_to_the_limit)
     rig_fini(&g);
 }
 
-/* --- rights ------------------------------------------------------------------------------------------------------------------ */
+/* --- rights ------------------------------------------------------------------------------------------------------ */
 
 TEST(meta_ops_rights_follow_owner_group_and_others)
 {
@@ -322,7 +322,7 @@ TEST(meta_ops_owners_change_their_own_things_only)
     rig_fini(&g);
 }
 
-/* --- renaming ----------------------------------------------------------------------------------------------------------------- */
+/* --- renaming ---------------------------------------------------------------------------------------------------- */
 
 TEST(meta_ops_rename_in_all_pairs_of_kinds)
 {
@@ -341,7 +341,7 @@ TEST(meta_ops_rename_in_all_pairs_of_kinds)
                 for (int elsewhere = 0; elsewhere < 2; elsewhere++) {
                     rig_init(&g, NULL);
                     uint64_t d = make_dir(&g, META_ROOT, "d"), e = elsewhere ? make_dir(&g, META_ROOT, "e") : d;
-                    uint64_t ids[2] = {0};
+                    uint64_t ids[2] = {};
                     for (int side = 0; side < 2; side++) {
                         uint64_t p = side ? e : d;
                         const char *name = side ? "to" : "from";
@@ -434,7 +434,7 @@ TEST(meta_ops_rename_of_two_names_of_one_inode_does_nothing)
     rig_fini(&g);
 }
 
-/* --- walking, listing ------------------------------------------------------------------------------------------------------------ */
+/* --- walking, listing -------------------------------------------------------------------------------------------- */
 
 TEST(meta_ops_walk_to_the_end_or_to_a_symlink)
 {
@@ -566,7 +566,7 @@ TEST(meta_ops_list_within_the_requested_bytes)
     ck_assert_int_eq(SEND(&g, readdir, .inode = at.dir), 0);
     ck_assert(g.q.response.readdir.end && g.q.response.readdir.entries.count == 4 &&
               g.q.response.readdir.parent == META_ROOT);
-    struct buf b = {0};
+    struct buf b = {};
     ck_assert_int_eq(meta_response_encode(&g.q, &b), 0);
     struct msg_readdir_response back;
     ck_assert_int_eq(msg_readdir_response_decode(b.p, b.n, &back), 0);
@@ -575,7 +575,7 @@ TEST(meta_ops_list_within_the_requested_bytes)
     rig_fini(&g);
 }
 
-/* --- xattrs ----------------------------------------------------------------------------------------------------------------------- */
+/* --- xattrs ------------------------------------------------------------------------------------------------------ */
 
 TEST(meta_ops_xattrs_behave_as_their_man_page_says)
 {
@@ -654,7 +654,7 @@ TEST(meta_ops_xattr_names_must_fit_one_list)
     rig_fini(&g);
 }
 
-/* --- opening ---------------------------------------------------------------------------------------------------------------------- */
+/* --- opening ----------------------------------------------------------------------------------------------------- */
 
 TEST(meta_ops_open_and_create)
 {
@@ -742,7 +742,7 @@ TEST(meta_ops_truncate_by_a_handle_that_was_opened_for_writing)
 /* Reads at these times of one inode, told together. Returns its atime as it is then. */
 static uint64_t read_at(uint64_t inode, uint64_t atime_ns, bool strict)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     ck_assert_int_eq(rec_access_time_append(&list, &(struct rec_access_time){1ull << 40, 5}), 0); /* there is none */
     ck_assert_int_eq(rec_access_time_append(&list, &(struct rec_access_time){inode, atime_ns}), 0);
     ck_assert_int_eq(SEND(&g, accessed, .times = wire_list_of(&list, 2), .strict = strict), 0);

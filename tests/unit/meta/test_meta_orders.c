@@ -16,7 +16,7 @@ struct file {
 
 static void check_worker_keeps(struct world *w, const struct file *f)
 {
-    struct buf held cleanup(buf_fini) = {0};
+    struct buf held cleanup(buf_fini) = {};
     ck_ok(rec_held_block_append(
         &held, &(struct rec_held_block){.inode = f->inode, .version = f->granted.version, .epoch = f->granted.epoch}));
     DO(w, blocks_check, .worker = 901, .blocks = wire_list_of(&held, 1));
@@ -25,7 +25,7 @@ static void check_worker_keeps(struct world *w, const struct file *f)
 
 static void commit(struct world *w, struct file *f)
 {
-    struct buf lengths cleanup(buf_fini) = {0};
+    struct buf lengths cleanup(buf_fini) = {};
     ck_ok(rec_written_length_append(&lengths,
                                     &(struct rec_written_length){0, f->granted.version, f->granted.epoch, BLOCK}));
     DO(w, write_commit, .inode = f->inode, .handle = f->handle, .valid = COMMIT_SIZE | COMMIT_LENGTHS, .size = BLOCK,

@@ -98,7 +98,7 @@ TEST(meta_orphan_a_new_leader_purges_only_after_its_clients_had_their_say)
 /* What reassert says of one handle. */
 static int reassert_one(uint64_t inode, uint64_t handle, uint32_t flags)
 {
-    struct buf list = {0};
+    struct buf list = {};
     struct rec_held_handle h = {.handle = handle, .inode = inode, .flags = flags};
     ck_assert_int_eq(rec_held_handle_append(&list, &h), 0);
     ck_assert_int_eq(SEND(&g, reassert, .handles = wire_list_of(&list, 1)), 0);
@@ -225,7 +225,7 @@ TEST(meta_orphan_handles_are_taken_from_who_may_have_had_them)
     rig_open_session(&g, 0);
     ck_assert_int_eq(reassert_one(f, handle, O_RDWR), -EBADF); /* another session's */
     ck_assert_uint_ne(g.head.session, first);
-    struct buf list = {0};
+    struct buf list = {};
     struct rec_held_handle h = {.handle = 1, .inode = f};
     for (int i = 0; i < 4097; i++)
         ck_assert_int_eq(rec_held_handle_append(&list, &h), 0);

@@ -50,11 +50,11 @@ static uint64_t replay(void)
     uint64_t done;
     do {
         done = answer->done;
-        ck_ok(replay_as((struct msg_replay){0}, false, 0));
+        ck_ok(replay_as((struct msg_replay){}, false, 0));
     } while (answer->done != done);
     uint64_t lost = answer->lost;
     forget();
-    ck_ok(replay_as((struct msg_replay){0}, false, 0));
+    ck_ok(replay_as((struct msg_replay){}, false, 0));
     rig_commit(g);
     return lost;
 }
@@ -87,7 +87,7 @@ static void end(void)
 {
     forget();
     buf_fini(&kept);
-    kept = (struct buf){0};
+    kept = (struct buf){};
     rig_fini(g);
 }
 
@@ -121,7 +121,7 @@ static struct file replace_old(void)
 
 static int commit(struct file f)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     ck_ok(rec_written_length_append(&list, &(struct rec_written_length){0, f.epoch, f.epoch, 9000}));
     return SEND(g, write_commit, .inode = f.inode, .handle = f.handle, .valid = COMMIT_SIZE | COMMIT_LENGTHS,
                 .size = 9000, .lengths = wire_list_of(&list, 1));
@@ -195,7 +195,7 @@ TEST(others_wait_for_a_replay_but_not_for_long_and_a_late_one_takes_nothing_from
     g->head = ours;
     g->sequence = 100;
     for (int twice = 0; twice < 2; twice++) { /* the answer may be lost */
-        ck_ok(replay_as((struct msg_replay){0}, false, 0));
+        ck_ok(replay_as((struct msg_replay){}, false, 0));
         ck_assert_uint_ne(answer->lost, 0);
         ck_error(look(g, META_ROOT, "old"), -CV_REPLAY_FIRST);
     }
@@ -297,7 +297,7 @@ TEST(neither_an_id_nor_an_epoch_is_given_twice_when_nobody_replays)
 
 TEST(workers_keep_the_blocks_of_a_file_until_it_is_replayed)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     begin(NULL);
     struct file f = replace_old();
     ck_ok(
@@ -371,7 +371,7 @@ TEST(a_replay_stays_within_its_ids_its_user_and_its_subtree)
         ck_assert(keep());
         fail_over();
         ck_error(replay_as((struct msg_replay){.head.uid = USER}, true, 0), -EPERM);
-        ck_ok(replay_as((struct msg_replay){0}, true, fault == OUTSIDE ? inside : 0));
+        ck_ok(replay_as((struct msg_replay){}, true, fault == OUTSIDE ? inside : 0));
         ck_assert_uint_eq(answer->lost, fault != SOUND);
         replay();
         ck_assert_int_eq(look(g, META_ROOT, "f"), fault == SOUND ? 0 : -ENOENT);
@@ -387,7 +387,7 @@ TEST(a_replay_that_is_undone_is_awaited_again)
     fail_over();
     uint64_t batch = meta_batch_now(g->m).number;
     ck_assert(!meta_undoes_provisional(g->m, batch));
-    ck_ok(replay_as((struct msg_replay){0}, false, 0));
+    ck_ok(replay_as((struct msg_replay){}, false, 0));
     ck_assert(meta_undoes_provisional(g->m, batch));
     end();
 }

@@ -275,7 +275,7 @@ static uint32_t roll(uint32_t n)
 
 static bool row_of(uint64_t id, struct meta_inode *ret)
 {
-    struct buf value cleanup(buf_fini) = {0};
+    struct buf value cleanup(buf_fini) = {};
     uint8_t key[META_KEY_MAX];
     const struct text k = key_of(key, meta_key_inode(id, key));
     const struct row *r = layers_find(g.m, META_TABLE_inode, k, row_hash(META_TABLE_inode, k));
@@ -387,7 +387,7 @@ static void check(bool ended)
             linked[count++] = sim.things[k].linked;
     for (const struct meta_inode *d = rows; d < rows + count; d++) {
         const struct quota *q = quota_on(g.m, d);
-        struct meta_quota_row sums = {0};
+        struct meta_quota_row sums = {};
         for (const struct meta_inode *i = rows; q && i < rows + count; i++) {
             bool counts = (i->nlink || !(i->quota_flags & QUOTA_FREED)) && lies_in(i->quota, q);
             sums.inodes += counts;

@@ -59,7 +59,7 @@ static int remove_all(uint64_t dir)
 TEST(meta_remove_a_tree_goes_whole_among_evictions_undone_batches_and_crashes)
 {
     bounds_lower("meta_remove_names=7");
-    rig_init(&g, &(struct meta_options){0});
+    rig_init(&g, &(struct meta_options){});
     const uint64_t top = make_dir(&g, META_ROOT, "top"), outside = make_file(&g, META_ROOT, "outside");
     make_tree(top, 4);
     ck_ok(SEND(&g, link, .inode = outside, .parent = top, .name = TEXT("link")));
@@ -86,7 +86,7 @@ TEST(meta_remove_a_tree_goes_whole_among_evictions_undone_batches_and_crashes)
 
 TEST(meta_remove_a_cold_tree_takes_few_requests_and_reads_each_row_about_once)
 {
-    rig_init(&g, &(struct meta_options){0});
+    rig_init(&g, &(struct meta_options){});
     const uint64_t top = make_dir(&g, META_ROOT, "top");
     make_files(make_dir(&g, top, "large"), 20000);
     const uint64_t names = 20001 + make_tree(top, 6);
@@ -103,7 +103,7 @@ TEST(meta_remove_a_cold_tree_takes_few_requests_and_reads_each_row_about_once)
 TEST(meta_remove_a_detached_tree_is_purged_without_reading_its_names_again)
 {
     enum { FILES = 10000 };
-    rig_init(&g, &(struct meta_options){0});
+    rig_init(&g, &(struct meta_options){});
     ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_SCRATCH));
     const struct msg_attachment_add_response m = g.q.response.attachment_add;
     make_files(m.attr.inode, FILES);
@@ -119,9 +119,9 @@ TEST(meta_remove_a_detached_tree_is_purged_without_reading_its_names_again)
 
 TEST(meta_remove_a_tree_that_is_detached_half_removed_is_purged)
 {
-    char name[META_NAME_MAX + 1] = {0};
+    char name[META_NAME_MAX + 1] = {};
     bounds_lower("meta_remove_names=2");
-    rig_init(&g, &(struct meta_options){0});
+    rig_init(&g, &(struct meta_options){});
     ck_ok(SEND(&g, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .mode = ATTACHMENT_SCRATCH));
     const struct msg_attachment_add_response m = g.q.response.attachment_add;
     memset(name, 'd', META_NAME_MAX);
@@ -138,7 +138,7 @@ TEST(meta_remove_a_tree_that_is_detached_half_removed_is_purged)
 
 TEST(meta_remove_stops_at_what_the_caller_may_not_remove)
 {
-    rig_init(&g, &(struct meta_options){0});
+    rig_init(&g, &(struct meta_options){});
     const uint64_t top = make_dir(&g, META_ROOT, "top"), closed = make_dir(&g, top, "b");
     make_file(&g, top, "a");
     make_file(&g, top, "c");
@@ -167,7 +167,7 @@ TEST(meta_remove_stops_at_what_the_caller_may_not_remove)
 
 TEST(meta_remove_does_not_pass_a_directory_that_the_caller_may_not_search)
 {
-    rig_init(&g, &(struct meta_options){0});
+    rig_init(&g, &(struct meta_options){});
     const uint64_t top = make_dir(&g, META_ROOT, "top"), below = make_dir(&g, top, "below");
     make_file(&g, below, "kept");
     ck_ok(SEND(&g, setattr, .inode = top, .valid = SETATTR_MODE, .mode = 0744));
@@ -192,9 +192,9 @@ TEST(meta_remove_each_name_gets_its_entry_in_the_trash)
 
 TEST(meta_remove_handles_names_too_long_for_the_bookmark_and_refuses_too_deep_a_tree)
 {
-    char name[META_NAME_MAX + 1] = {0};
+    char name[META_NAME_MAX + 1] = {};
     bounds_lower("meta_remove_names=2");
-    rig_init(&g, &(struct meta_options){0});
+    rig_init(&g, &(struct meta_options){});
     const uint64_t top = make_dir(&g, META_ROOT, "top");
     uint64_t dir = top;
     for (int depth = 0; depth < 20; depth++) {

@@ -86,7 +86,7 @@ static void *reader(void *arg)
 {
     struct prng prng = {(uint64_t)(uintptr_t)arg};
     struct meta_request q;
-    struct buf body = {0};
+    struct buf body = {};
     meta_request_init(&q);
     while (!stopped()) {
         const struct rec_op_head head = {.session = s.session};
@@ -103,7 +103,7 @@ static void *reader(void *arg)
         encode(&q, &body, MSG_readdir, &(struct msg_readdir){.head = head, .inode = dir, .flags = READDIR_ATTR});
         read_all_the_way(&q);
         ck_assert_int_eq(q.error, 0);
-        int halves[NAMES] = {0};
+        int halves[NAMES] = {};
         rec_for_each (dir_entry, e, &q.response.readdir.entries) {
             ck_assert_uint_eq(e.attr.inode, e.inode);
             halves[atoi(e.name.p)]++;
@@ -178,7 +178,7 @@ static void scribe(int rounds)
 {
     struct prng prng = {77};
     struct meta_request q[2];
-    struct buf body[2] = {{0}, {0}};
+    struct buf body[2] = {{}, {}};
     static bool there[DIRS][NAMES];
     uint64_t sequence = 0;
     for (int i = 0; i < 2; i++)

@@ -43,7 +43,7 @@ static uint32_t listed(void)
 /* A file with so many bytes in a block, made and removed. */
 static uint64_t discard(uint32_t bytes)
 {
-    struct buf lengths cleanup(buf_fini) = {0};
+    struct buf lengths cleanup(buf_fini) = {};
     ck_ok(SEND(&g, create, .parent = top, .name = TEXT("f"), .flags = O_RDWR));
     uint64_t f = g.q.response.create.attr.inode, handle = g.q.response.create.handle;
     if (bytes) {
@@ -77,7 +77,7 @@ TEST(the_leader_sums_the_trash_and_a_new_one_counts_it_again)
     ck_assert_uint_eq(meta_trash_bytes(g.m).scratch, UINT64_C(8192) * MANY);
     pass(1, 8192);
     ck_assert_uint_eq(meta_trash_bytes(g.m).scratch, UINT64_C(8192) * (MANY - 1));
-    g.m->trash = (struct trash_state){0};
+    g.m->trash = (struct trash_state){};
     pass(1, 0);
     ck_assert_uint_eq(meta_trash_bytes(g.m).scratch, UINT64_C(8192) * (MANY - 1));
     pass(2 * KEEP_NS, 0);

@@ -310,7 +310,7 @@ static void new_leader(void)
 
 static void reasserts(const struct client *c, struct rec_write_base base)
 {
-    struct buf list = {0};
+    struct buf list = {};
     ck_ok(rec_held_handle_append(&list, &(struct rec_held_handle){c->handle, file, O_WRONLY, base}));
     ck_ok(AS(c, reassert, .handles = wire_list_of(&list, 1), .done = 1));
     buf_fini(&list);

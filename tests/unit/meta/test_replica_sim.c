@@ -69,7 +69,7 @@ static void writer_open(struct world *w)
 /* A new leader refuses the handle until it has heard of it. */
 static void writer_reassert(struct world *w)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     if (!w->unreported)
         return;
     if (w->writer.handle)
@@ -85,7 +85,7 @@ static void writer_commit(struct world *w)
 {
     for (uint32_t k = 0; k < BLOCKS; k++) {
         struct granted *g = &w->writer.blocks[k];
-        struct buf list cleanup(buf_fini) = {0};
+        struct buf list cleanup(buf_fini) = {};
         if (!g->dirty)
             continue;
         const struct rec_written_length length = {k, g->block.version, g->block.epoch, g->length,
@@ -140,7 +140,7 @@ static bool writer_grant(struct world *w, uint32_t k, bool overwrites)
 /* failed: a bit for each worker. Returns whether the master has agreed. */
 static bool mark(struct world *w, unsigned failed, const uint64_t named[BLOCKS], uint8_t flags)
 {
-    struct buf blocks cleanup(buf_fini) = {0};
+    struct buf blocks cleanup(buf_fini) = {};
     uint64_t ids[WORKERS];
     uint8_t packed[8 * META_REPLICAS_MAX];
     uint32_t n = 0, count = 0;
@@ -188,7 +188,7 @@ static void writer_write(struct world *w, bool dies)
     }
     if (dies)
         return;
-    uint64_t named[BLOCKS] = {0};
+    uint64_t named[BLOCKS] = {};
     named[k] = g->block.version;
     g->dirty = true;
     if (!done || (failed && mutant != answer_before_mark && !mark(w, failed, named, 0))) {
@@ -276,7 +276,7 @@ static void writer_yield(struct world *w)
 static void writer_close(struct world *w)
 {
     ck_ok(SEND(&w->rig, close, .inode = w->inode, .handle = w->writer.handle));
-    w->writer = (struct writer){0};
+    w->writer = (struct writer){};
 }
 
 static void writer_change_descriptor(struct world *w)
@@ -299,7 +299,7 @@ static void writer_outlive_session(struct world *w)
         worker_write(w, g.replicas[i], &(struct write){g.block, 0, (uint8_t)++w->values});
     rig_open_session(&w->rig, 0);
     leases_renew(&w->leases, w->rig.head.session, LISTENS_FILES, w, 1);
-    w->writer = (struct writer){0};
+    w->writer = (struct writer){};
 }
 
 static void writer_step(struct world *w)
@@ -359,7 +359,7 @@ static unsigned scan(struct world *w)
 
 static void copy_one(struct world *w, uint32_t k)
 {
-    struct buf list cleanup(buf_fini) = {0}, plans cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {}, plans cleanup(buf_fini) = {};
     struct rec_copy_plan plan;
     struct copy_outcome o;
     const uint32_t replicas = row_of(w, k).replica_count;
@@ -498,9 +498,9 @@ static struct meta_extent written_row(struct world *w, bool unsettled)
 
 static void mark_with_read_only_key(struct world *w, uint64_t worker, uint8_t flags)
 {
-    struct buf blocks cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct buf blocks cleanup(buf_fini) = {}, body cleanup(buf_fini) = {};
     uint8_t packed[8 * META_REPLICAS_MAX];
-    ck_ok(rec_stale_block_append(&blocks, &(struct rec_stale_block){0}));
+    ck_ok(rec_stale_block_append(&blocks, &(struct rec_stale_block){}));
     const struct msg_replica_stale m = {w->rig.head, w->inode, workers_pack(&worker, 1, packed),
                                         wire_list_of(&blocks, 1), flags};
     ck_ok(msg_replica_stale_encode(&m, &body));
@@ -572,7 +572,7 @@ TEST(a_flag_and_a_mark_wait_for_a_majority_in_every_mode_and_for_who_has_the_fil
 
 static uint8_t verdict(struct world *w, uint64_t worker, uint64_t epoch)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     ck_ok(rec_held_block_append(&list, &(struct rec_held_block){w->inode, 0, epoch, epoch}));
     ck_ok(SEND(&w->rig, blocks_check, .worker = worker, .blocks = wire_list_of(&list, 1)));
     return (uint8_t)w->rig.q.response.blocks_check.verdicts.p[0];
@@ -581,7 +581,7 @@ static uint8_t verdict(struct world *w, uint64_t worker, uint64_t epoch)
 TEST(a_sweep_keeps_a_stale_replica_and_the_target_of_a_copy)
 {
     struct world world, *w = &world;
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     const struct meta_extent row = written_row(w, false);
     const uint64_t named[BLOCKS] = {row.version};
     ck_assert(mark(w, 1u << row.replicas[1], named, 0));

@@ -62,6 +62,6 @@ STORY(an_open_without_a_handle_has_the_inline_content_only_in_its_single)
         ck_assert_uint_eq(get_le32(single.entry.inline_data.p), INLINED | 0644);
     }
     ck_assert_uint_eq(ANSWER(w, open).layout.inline_data.n, 0);
-    meta_on_leases(w->rig.m, &(struct meta_lease_lock){0});
+    meta_on_leases(w->rig.m, &(struct meta_lease_lock){});
     leases_fini(&table);
 }

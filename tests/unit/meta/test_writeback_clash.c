@@ -102,7 +102,7 @@ CLASH(a_long_queue_of_directories_hides_no_key)
     user_save(w, "slow", 2);
     remove_tree(w, "a/");
     remove_tree(w, "x/");
-    struct task slow = {0};
+    struct task slow = {};
     work_except(w, "slow", &slow);
     for (int n = 0; n < 100; n++) { /* by then they are looked at rarely */
         pass_time(w, 1000);
@@ -141,7 +141,7 @@ CLASH(many_removed_files_that_are_open_hide_no_key)
 CLASH(deep_keys_go_and_their_neighbours_wait_for_the_upload)
 {
     char deep[KEY] = "", x[KEY];
-    struct task slow = {0};
+    struct task slow = {};
     for (int n = 0; n < 70; n++)
         preload(w, strcat(deep, "seventy/"));
     preload_many(w, join(deep, "a/"), MANY, "");
@@ -255,7 +255,7 @@ static void replace_tree(struct world *w)
     remove_tree(w, "x/");
     user_save(w, "x", 1);
     const uint64_t entries = w->rig.log_count, gets = w->rig.store.gets;
-    for (cost = (struct cost){0}; !find(w->bucket, "x"); cost.requests++) {
+    for (cost = (struct cost){}; !find(w->bucket, "x"); cost.requests++) {
         EXPECT(w, cost.requests < 3000, "the file does not arrive");
         const uint64_t before = w->rig.log_count;
         rig_flush(&w->rig);

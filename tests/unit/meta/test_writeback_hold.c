@@ -48,7 +48,7 @@ static struct scene {
 } scene;
 static struct client *const one = &scene.clients[0], *const two = &scene.clients[1];
 
-/* --- the leader ----------------------------------------------------------------------------------------------------- */
+/* --- the leader -------------------------------------------------------------------------------------------------- */
 
 static struct leases *leases_lock(void *arg, uint64_t *ret_now_ns)
 {
@@ -94,7 +94,7 @@ static void fail_over(struct world *w)
     lead(w);
 }
 
-/* --- clients: each call asks once, and returns false if it has to wait ------------------------------------------------ */
+/* --- clients: each call asks once, and returns false if it has to wait ------------------------------------------- */
 
 #define AS(w, c, ...) ((w)->rig.head.session = (c)->session, ASK(w, __VA_ARGS__))
 
@@ -159,7 +159,7 @@ static bool opens(struct world *w, struct client *c, uint32_t flags)
     scene.inode = a->attr.inode;
     c->handle = a->handle;
     c->yielded = a->layout.flags & LAYOUT_SHARED;
-    uint64_t epochs[2] = {0};
+    uint64_t epochs[2] = {};
     rec_for_each (extent, e, &a->layout.extents)
         epochs[e.block] = e.epoch;
     for (int b = 0; b < 2; b++)
@@ -215,7 +215,7 @@ static bool is_saved(struct world *w, const struct client *c, uint64_t hurried_n
     return ANSWER(w, writeback_wait).done;
 }
 
-/* --- the worker ----------------------------------------------------------------------------------------------------- */
+/* --- the worker -------------------------------------------------------------------------------------------------- */
 
 static bool uploading(const struct world *w)
 {
@@ -235,7 +235,7 @@ static void takes(struct world *w)
     worker_take(w, 1);
     if (!uploading(w) || w->tasks[0].flags & WRITEBACK_CHECK || w->tasks[0].report.step != WRITEBACK_UPLOAD)
         return task_finish(w);
-    scene.upload = (struct upload){0};
+    scene.upload = (struct upload){};
     rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
         memcpy(scene.upload.state, scene.disk, t.size / BLOCK * sizeof(scene.disk[0]));
     const bool was_sealed_empty = tally(w).generation && !scene.upload.state[0] &&
@@ -312,7 +312,7 @@ static void moment(struct world *w)
     for (int moments = 0; !(condition); moments++, moment(w))                                                          \
     EXPECT(w, moments < 150, "waits for ever")
 
-/* --- stories -------------------------------------------------------------------------------------------------------- */
+/* --- stories ----------------------------------------------------------------------------------------------------- */
 
 static void writes_all(struct world *w, struct client *c)
 {
@@ -583,7 +583,7 @@ RULE(a_truncation_ends_the_upload_while_uploads_are_paused, ATTACHMENT_FS, drop_
     DO(w, writeback_control, .attachment = w->attachment, .command = WRITEBACK_RESUME);
 }
 
-/* --- the simulation ------------------------------------------------------------------------------------------------- */
+/* --- the simulation ---------------------------------------------------------------------------------------------- */
 
 /* Programs do not empty or save a file under each other's hands: no state of it would be whole. */
 static void client_acts(struct world *w, struct client *c, const struct client *other)

@@ -136,7 +136,7 @@ static int send_log(struct world *w, struct msg_changes m)
 {
     const struct rec_op_head head = w->rig.head;
     m.session = head.session;
-    w->rig.head = (struct rec_op_head){0};
+    w->rig.head = (struct rec_op_head){};
     int r = ask(w, MSG_changes, &m);
     w->rig.head = head;
     return r;

@@ -241,7 +241,7 @@ static void user_restores(struct world *w, struct thing *removed)
 /* Entries come back at any stage of their way to a staging key, or expire. */
 static void life_with_trash(struct world *w)
 {
-    struct thing removed[4] = {0};
+    struct thing removed[4] = {};
     DO(w, trash_keep, .attachment = w->attachment, .keep_ms = 10000);
     for (int step = 0; step < 2 * STEPS; step++) {
         struct thing *t = &w->names[roll(w, 16)], *slot = &removed[roll(w, array_size(removed))];
@@ -358,7 +358,7 @@ static void spread_to_uploader(void *arg, struct meta_spread *s)
 
 static void repair(struct world *w, uint64_t inode)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     uint8_t equal[16];
     put_le64(equal, 901);
     put_le64(equal + 8, 1);
@@ -376,7 +376,7 @@ static void repair(struct world *w, uint64_t inode)
 /* The upload that has begun ends. Returns what becomes cache after it. */
 static struct rec_saved_block finish_upload(struct world *w)
 {
-    struct rec_saved_block saved = {0};
+    struct rec_saved_block saved = {};
     EXPECT(w, w->tasks->phase == GIVEN, "no upload");
     while (w->tasks->phase != FREE)
         task_advance(w, w->tasks);

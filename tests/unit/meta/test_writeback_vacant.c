@@ -53,7 +53,7 @@ static bool is_visible(const struct expected *e)
 
 static void forget_tree(const struct expected *top)
 {
-    const struct expected was = top ? *top : (struct expected){0};
+    const struct expected was = top ? *top : (struct expected){};
     each_of (e, all)
         e->is_used &= !was.is_used || !is_at_or_below(e->key, was.key);
 }
@@ -319,7 +319,7 @@ STORY(rmdir_drops_more_than_a_page_of_vacant_directories)
         struct meta_request q;
         snprintf(key, sizeof(key), "%u", n);
         struct meta_import_name name = {text_of(key), .directory = true};
-        struct buf vacated cleanup(buf_fini) = {0};
+        struct buf vacated cleanup(buf_fini) = {};
         for (int gone = 0; gone < 2; name.gone = ++gone) {
             struct meta_import one = {d, w->rig.wall_ns, &name, .count = 1, .vacated = &vacated};
             meta_request_init(&q);

@@ -29,7 +29,7 @@ static void begin(struct world *w)
 
 static void print_effect(const struct rec_writeback_task *t, struct buf *out)
 {
-    struct text names = {0};
+    struct text names = {};
     rec_for_each (writeback_xattr, x, &t->xattrs)
         names = text_equal(x.name, TEXT(XATTR_CHANGES)) ? x.value : names;
     for (char name[] = "user.a"; name[5] <= 'z'; name[5]++) {
@@ -46,7 +46,7 @@ static void print_effect(const struct rec_writeback_task *t, struct buf *out)
 /* "+a-b": the tasks of the last answer set user.a and remove user.b. */
 static void expect_effect(struct world *w, const char *effect)
 {
-    struct buf out cleanup(buf_fini) = {0};
+    struct buf out cleanup(buf_fini) = {};
     ck_assert(ANSWER(w, writeback_take).tasks.count);
     rec_for_each (writeback_task, t, &ANSWER(w, writeback_take).tasks)
         print_effect(&t, &out);

@@ -50,7 +50,7 @@ static inline void echo(struct world *w, const char *key, uint32_t number)
     end_echo(w, begin_echo(w, key), number);
 }
 
-/* --- what must hold after each request to the bucket ---------------------------------------------------------------- */
+/* --- what must hold after each request to the bucket ------------------------------------------------------------- */
 
 /* How the job commits a checkpoint N, which has the shards N/a and N/b. */
 static enum style {
@@ -69,7 +69,7 @@ static inline const char *key_in(char out[KEY], uint32_t step, const char *rest)
     snprintf(out, KEY, "%u%s", step, rest);
     return out;
 }
-#define AT(step, rest) key_in((char[KEY]){0}, step, rest)
+#define AT(step, rest) key_in((char[KEY]){}, step, rest)
 
 static inline void check_resumable(struct world *w)
 {
@@ -87,7 +87,7 @@ static inline void check_resumable(struct world *w)
     resumable = step;
 }
 
-/* --- the line ------------------------------------------------------------------------------------------------------- */
+/* --- the line ---------------------------------------------------------------------------------------------------- */
 
 static inline void renew(struct world *w, struct task *t)
 {

@@ -134,7 +134,7 @@ static char *string(char *out, struct text t)
     return out;
 }
 
-/* --- the master ----------------------------------------------------------------------------------------------------- */
+/* --- the master -------------------------------------------------------------------------------------------------- */
 
 static bool was_listed(void *arg, struct text name)
 {
@@ -161,8 +161,8 @@ static void list(struct world *w, struct thing *bucket, uint64_t directory, cons
                                                       .directory = rest[name.n] == '/', .size = size_of(o)};
         page.total = ++page.count;
     }
-    struct buf vacated cleanup(buf_fini) = {0};
-    struct meta_changes changes cleanup(meta_changes_fini) = {0};
+    struct buf vacated cleanup(buf_fini) = {};
+    struct meta_changes changes cleanup(meta_changes_fini) = {};
     page.vacated = w->vacates ? &vacated : NULL;
     page.changes = w->compares ? &changes : NULL;
     meta_request_init(&q);
@@ -207,7 +207,7 @@ static struct meta_writeback_counters tally(const struct world *w)
 
 static struct meta_writeback_row row_of(struct world *w, uint64_t inode)
 {
-    struct meta_writeback_row row = {0};
+    struct meta_writeback_row row = {};
     struct run u = {.m = w->rig.m, .q = &w->rig.q, .dry = true};
     meta_request_reset(u.q);
     need_check(u.m, u.q);
@@ -235,7 +235,7 @@ static const char *world_dirty_age = "8s";
 static struct world *world_new(uint64_t seed, uint8_t mode, uint32_t flags)
 {
     struct world *w = calloc(1, sizeof(*w));
-    struct buf params cleanup(buf_fini) = {0};
+    struct buf params cleanup(buf_fini) = {};
     w->prng = (struct prng){hash_u64(seed)};
     rig_init(&w->rig, &(struct meta_options){.block_shift = SHIFT, .fresh_slots = 256});
     w->rig.head.flags = OP_PATIENT;
@@ -245,7 +245,7 @@ static struct world *world_new(uint64_t seed, uint8_t mode, uint32_t flags)
     rec_attachment_param_append(&params, &(struct rec_attachment_param){TEXT("max_staleness"), TEXT("1s")});
     ck_assert_int_eq(ASK(w, attachment_add, .parent = META_ROOT, .name = TEXT("m"), .path = TEXT("/m"),
                          .uri = text_of(world_uri), .mode = mode, .flags = flags,
-                         .params = flags ? wire_list_of(&params, 3) : (struct wire_list){0}),
+                         .params = flags ? wire_list_of(&params, 3) : (struct wire_list){}),
                      0);
     w->attachment = ANSWER(w, attachment_add).attachment;
     w->root = ANSWER(w, attachment_add).attr.inode;
@@ -258,7 +258,7 @@ static void world_free(struct world *w)
     free(w);
 }
 
-/* --- users ---------------------------------------------------------------------------------------------------------- */
+/* --- users ------------------------------------------------------------------------------------------------------- */
 
 static uint64_t inode_at(struct world *w, struct text path)
 {
@@ -469,7 +469,7 @@ static int user_calls(struct world *w, const struct call *c)
     return r;
 }
 
-/* --- workers -------------------------------------------------------------------------------------------------------- */
+/* --- workers ----------------------------------------------------------------------------------------------------- */
 
 /* The answer to the worker stays as it is. */
 static void list_renamed(struct world *w)
@@ -739,7 +739,7 @@ static inline int user_waits(struct world *w, struct call c)
     return r;
 }
 
-/* --- what must hold ------------------------------------------------------------------------------------------------- */
+/* --- what must hold ---------------------------------------------------------------------------------------------- */
 
 /* A listing neither brings a name back nor takes one away. */
 static inline void check_name_is_as_expected(struct world *w, const char *key)
@@ -828,7 +828,7 @@ static void show(struct world *w)
     }
     for (uint64_t from = 0; !tally(w).generation &&
                             ASK(w, writeback_list, .attachment = w->attachment, .from = from, .reasons = true) == 0;) {
-        struct rec_writeback_entry first = {0};
+        struct rec_writeback_entry first = {};
         rec_for_each (writeback_entry, e, &ANSWER(w, writeback_list).entries)
             first = first.inode ? first : e;
         if (!first.inode)

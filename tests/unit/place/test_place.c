@@ -17,7 +17,7 @@ TEST(blocks_are_spread_by_weight)
     struct place_member m[MEMBERS];
     make(m);
     m[3].weight = 300;
-    unsigned of[MEMBERS] = {0};
+    unsigned of[MEMBERS] = {};
     for (uint64_t inode = 0; inode < BLOCKS; inode++) {
         uint64_t worker;
         ck_assert_uint_eq(place_order(m, MEMBERS, inode, 0, 1, &worker), 1);

@@ -491,7 +491,7 @@ static inline void cluster_format(struct cluster *c, const struct raft_conf *con
 
 static inline struct raft_conf voters(uint32_t n)
 {
-    struct raft_conf conf = {0};
+    struct raft_conf conf = {};
     for (uint32_t i = 1; i <= n; i++) {
         struct raft_member m = member(i);
         ck_assert_int_eq(raft_conf_put(&conf, &m), 0);

@@ -26,7 +26,7 @@ static bool votes_in(const struct raft_conf *conf, uint64_t id)
 
 static struct raft_conf sample(void)
 {
-    struct raft_conf conf = {0};
+    struct raft_conf conf = {};
     struct raft_member a = {.id = 0x1122334455667788, .role = RAFT_VOTER, .priority = 7};
     strcpy(a.raft_address, "a:1");
     struct raft_member b = {.id = 2, .role = RAFT_LEARNER, .journal_only = 1};
@@ -54,7 +54,7 @@ TEST(raft_conf_has_golden_bytes_and_a_round_trip)
 
 TEST(raft_conf_of_the_greatest_size_fits)
 {
-    struct raft_conf conf = {0}, back;
+    struct raft_conf conf = {}, back;
     for (uint64_t i = RAFT_MEMBERS_MAX; i > 0; i--) {
         struct raft_member m = {.id = i << 40, .role = RAFT_VOTER};
         memset(m.raft_address, 'r', RAFT_ADDRESS_SIZE - 1);
@@ -73,7 +73,7 @@ TEST(raft_conf_of_the_greatest_size_fits)
 TEST(raft_conf_decoder_refuses_every_truncation_and_every_extra_byte)
 {
     struct raft_conf conf = sample(), back;
-    uint8_t out[RAFT_CONF_ENCODED_MAX + 1] = {0};
+    uint8_t out[RAFT_CONF_ENCODED_MAX + 1] = {};
     size_t n = raft_conf_encode(&conf, out);
     for (size_t i = 0; i < n; i++) {
         uint8_t *exact = malloc(i ?: 1); /* so that a sanitizer sees a read beyond */

@@ -289,7 +289,7 @@ TEST(raft_new_refuses_a_state_that_contradicts_itself)
 
     struct raft_run later[2] = {{1, 1}, {5, 4}}, same[2] = {{1, 1}, {5, 1}}, order[2] = {{1, 1}, {1, 3}},
                     beyond[2] = {{1, 1}, {10, 3}}, late[2] = {{2, 1}, {5, 3}}, zero[2] = {{1, 0}, {5, 3}};
-    struct raft_conf empty = {0};
+    struct raft_conf empty = {};
     struct raft_restart bad[14];
     for (size_t i = 0; i < array_size(bad); i++)
         bad[i] = good;
@@ -310,7 +310,7 @@ TEST(raft_new_refuses_a_state_that_contradicts_itself)
     for (size_t i = 0; i < array_size(bad); i++)
         ck_assert_msg(raft_new(&o, &bad[i], &r) == -CV_LOG_DAMAGED, "state %d", (int)i);
     struct raft_options wrong[] = {
-        {0}, {.id = 1, .heartbeat_ms = 300}, {.id = 1, .drift_percent = 60}, {.id = 1, .append_entries_max = 65}};
+        {}, {.id = 1, .heartbeat_ms = 300}, {.id = 1, .drift_percent = 60}, {.id = 1, .append_entries_max = 65}};
     for (size_t i = 0; i < array_size(wrong); i++)
         ck_assert_int_eq(raft_new(&wrong[i], &good, &r), -EINVAL);
     ck_assert_ptr_null(raft_free(NULL));

@@ -180,7 +180,7 @@ TEST(raft_decoder_refuses_every_truncation_of_every_message)
 TEST(raft_decoder_takes_longer_and_shorter_forms_of_other_versions)
 {
     struct raft_entry in[3], out[RAFT_APPEND_ENTRIES_MAX];
-    uint8_t bytes[BYTES_MAX] = {0};
+    uint8_t bytes[BYTES_MAX] = {};
     struct raft_message m = sample(RAFT_MSG_HEARTBEAT, in), back;
     size_t n = encode(&m, bytes);
     put_le16(bytes + 2, 40); /* a field we do not know */

@@ -274,7 +274,7 @@ TEST(raft_stops_when_a_snapshot_contradicts_a_committed_entry)
 TEST(raft_refuses_an_installation_that_makes_no_sense)
 {
     follower_start(10);
-    struct raft_conf empty = {0}, conf = voters(3);
+    struct raft_conf empty = {}, conf = voters(3);
     struct raft_input in = {.type = RAFT_IN_SNAPSHOT_INSTALL};
     in.snapshot_install.index = 30;
     in.snapshot_install.term = 2;

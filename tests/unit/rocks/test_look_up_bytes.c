@@ -69,7 +69,7 @@ TEST(a_worker_reads_three_blocks_at_most_for_a_row_of_its_index)
     ck_ok(block_index_open(test_dir("index"), BLOCK_INDEX_CREATE, TINY_CACHE, &x));
     for (uint64_t i = 0; i < ROWS; i++) {
         const struct block_row_key key = block_key_block(BLOCK_ROW_ROLE, 2 * i, 0);
-        block_batch_put(b, &key, &(struct block_row_role){0}, sizeof(struct block_row_role));
+        block_batch_put(b, &key, &(struct block_row_role){}, sizeof(struct block_row_role));
     }
     ck_ok(block_index_write(x, b, true));
     x = block_index_free(x);

@@ -21,7 +21,7 @@ static const char *last_words(void (*end)(void))
     pid_t child = fork();
     ck_assert_int_ge(child, 0);
     if (child == 0) {
-        setrlimit(RLIMIT_CORE, &(struct rlimit){0});
+        setrlimit(RLIMIT_CORE, &(struct rlimit){});
         dup2(fds[1], STDERR_FILENO);
         rocks_abort_explain("the log", "/its/dir", "start again");
         end();

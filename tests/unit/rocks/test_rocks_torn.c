@@ -185,7 +185,7 @@ TEST(zeros_in_a_last_record_that_was_on_disk_are_damage)
 static void tear_manifest(const char *dir)
 {
     static const uint8_t record[7 + 1024] = {1, 2, 3, 4, 0, 4, 1};
-    struct buf name cleanup(buf_fini) = {0};
+    struct buf name cleanup(buf_fini) = {};
     char path[400];
     snprintf(path, sizeof(path), "%s/CURRENT", dir);
     ck_ok(file_read_whole(path, 100, &name));
@@ -243,7 +243,7 @@ static void expect_batches(uint64_t count)
 /* Move the second block to a newer file, and leave so many bytes of the first. */
 static void write_index_in_two_files(off_t left)
 {
-    struct buf all cleanup(buf_fini) = {0};
+    struct buf all cleanup(buf_fini) = {};
     write_index(BLOCK_INDEX_CREATE);
     ck_assert_uint_eq(wal_size(unit_tempdir()), 2 * BLOCK);
     ck_ok(file_read_whole(wal, 2 * BLOCK, &all));

@@ -37,7 +37,7 @@ static inline bool have(enum loop_backend backend)
     for (unsigned b##_i = 0; b##_i < 2; b##_i++)                                                                       \
         for (enum loop_backend b = backends[b##_i]; have(b) && b != LOOP_AUTO; b = LOOP_AUTO)
 
-/* ---- a server: ping-like session_renew echoes, readlink is held back, getattr answers with data -------------------------- */
+/* ---- a server: ping-like session_renew echoes, readlink is held back, getattr answers with data ----------------- */
 
 struct server {
     struct rpc_metrics metrics;
@@ -170,7 +170,7 @@ static inline void server_stop(struct server *s)
     loop_free(s->loop);
 }
 
-/* ---- a caller -------------------------------------------------------------------------------------------------------------- */
+/* ---- a caller --------------------------------------------------------------------------------------------------- */
 
 struct caller {
     struct loop *loop;
@@ -313,7 +313,7 @@ static inline void path_of(char *out, size_t size)
     snprintf(out, size, "unix:%s/s", unit_tempdir());
 }
 
-/* ---- one call at a time, its result ---------------------------------------------------------------------------------------- */
+/* ---- one call at a time, its result ----------------------------------------------------------------------------- */
 
 static struct one single;
 static struct {

@@ -124,7 +124,7 @@ static void end_server(void)
 /* Was this refusal noted for the audit log since the last look? */
 static bool audited(int error)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     uint32_t count = auth_refusals_take(&list);
     const struct wire_list all = wire_list_of(&list, count);
     rec_for_each (refusal, r, &all)
@@ -195,7 +195,7 @@ static void client_close(struct client *c)
 static int call_here(void *arg)
 {
     struct client *c = arg;
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     ck_ok(msg_block_read_encode(&c->request, &body));
     rpc_client_call_body(c->rpc, &c->call, MSG_block_read, 0, body.p, (uint32_t)body.n, c->data.p, c->data.n,
                          UINT64_MAX);
@@ -251,7 +251,7 @@ static int dial(void)
 
 static void strip_tls(uint8_t *frame)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     struct frame_header h;
     struct msg_auth_challenge m;
     if (frame_decode(frame, &h) < 0 || h.type != MSG_auth_challenge)
@@ -432,7 +432,7 @@ static int count_challenges(const int *greeted, int n)
 {
     int count = 0;
     for (int i = 0; i < n; i++)
-        count += recv(greeted[i], &(char){0}, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
+        count += recv(greeted[i], &(char){}, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
     return count;
 }
 
@@ -441,7 +441,7 @@ enum { CROWD = 40 };
 /* Runs on the server's loop, so that all greetings are there before it reads the first. */
 static int greet_together(const int *greeted)
 {
-    struct buf offer cleanup(buf_fini) = {0}, body cleanup(buf_fini) = {0};
+    struct buf offer cleanup(buf_fini) = {}, body cleanup(buf_fini) = {};
     uint8_t header[FRAME_HEADER_SIZE];
     struct msg_hello m;
     rpc_hello_fill(&(struct rpc_self){.role = RPC_CLIENT, .program = "client"}, &m);

@@ -46,7 +46,7 @@ static struct {
     struct rpc_call call;
 } t;
 
-/* ---- masters ---------------------------------------------------------------------------------------------------------- */
+/* ---- masters ---------------------------------------------------------------------------------------------------- */
 
 static void on_request(struct rpc_request *q, void *user)
 {
@@ -98,7 +98,7 @@ static int stop_master(void *arg)
     return 0;
 }
 
-/* ---- who looks -------------------------------------------------------------------------------------------------------- */
+/* ---- who looks -------------------------------------------------------------------------------------------------- */
 
 static void on_found(struct rpc_client *c, void *user)
 {
@@ -252,7 +252,7 @@ static int call_here(void *arg)
     return 0;
 }
 
-/* ---- tests ------------------------------------------------------------------------------------------------------------ */
+/* ---- tests ------------------------------------------------------------------------------------------------------ */
 
 TEST(whoever_serves_is_found)
 {
@@ -394,14 +394,14 @@ TEST(without_addresses_there_is_nobody_to_look_for)
     struct rpc_leader *l;
     struct loop *loop;
     ck_assert_int_eq(loop_new(&(struct loop_options){.name = "looks"}, &loop), 0);
-    ck_assert_int_eq(rpc_leader_new(loop, &(struct rpc_leader_options){0}, bad, 0, &l, NULL), -EINVAL);
-    ck_assert_int_eq(rpc_leader_new(loop, &(struct rpc_leader_options){0}, bad, RPC_LEADER_MAX + 1, &l, NULL), -E2BIG);
-    ck_assert_int_eq(rpc_leader_new(loop, &(struct rpc_leader_options){0}, bad, 1, &l, &named), -EINVAL);
+    ck_assert_int_eq(rpc_leader_new(loop, &(struct rpc_leader_options){}, bad, 0, &l, NULL), -EINVAL);
+    ck_assert_int_eq(rpc_leader_new(loop, &(struct rpc_leader_options){}, bad, RPC_LEADER_MAX + 1, &l, NULL), -E2BIG);
+    ck_assert_int_eq(rpc_leader_new(loop, &(struct rpc_leader_options){}, bad, 1, &l, &named), -EINVAL);
     ck_assert_str_eq(named, bad[0]);
     loop_free(loop);
 }
 
-/* ---- two clusters, after force-new-cluster ------------------------------------------------------------------------------ */
+/* ---- two clusters, after force-new-cluster ---------------------------------------------------------------------- */
 
 static bool is_told(int i)
 {

@@ -49,7 +49,7 @@ static void on_given_up(struct rpc_call *call, int result, const struct rpc_fram
         atomic_store(&c->finished, true);
         return;
     }
-    struct msg_session_renew m = {0};
+    struct msg_session_renew m = {};
     rpc_client_call(c->client, call, MSG_session_renew, msg_session_renew_desc(), &m, UINT64_MAX);
     rpc_client_cancel(call);
 }
@@ -59,7 +59,7 @@ static int give_up_many(void *arg)
     given_up.one.caller = arg;
     given_up.one.call.done = on_given_up;
     given_up.left = 70000;
-    struct msg_session_renew m = {0};
+    struct msg_session_renew m = {};
     rpc_client_call(given_up.one.caller->client, &given_up.one.call, MSG_session_renew, msg_session_renew_desc(), &m,
                     UINT64_MAX);
     rpc_client_cancel(&given_up.one.call);
@@ -274,7 +274,7 @@ static int ask_to_be_parked(void *arg)
     struct parker *p = arg;
     for (struct rpc_call *call = p->calls; call < p->calls + PARKED_EACH; call++) {
         call->done = on_parked_ended;
-        rpc_client_call(p->caller.client, call, MSG_readlink, msg_readlink_desc(), &(struct msg_readlink){0},
+        rpc_client_call(p->caller.client, call, MSG_readlink, msg_readlink_desc(), &(struct msg_readlink){},
                         UINT64_MAX);
     }
     return 0;

@@ -235,7 +235,7 @@ LOOP_TEST(rpc_conn_waits_for_a_large_buffer_when_the_limit_is_reached)
     check_ended();
 }
 
-/* ---- lent memory, files ------------------------------------------------------------------------------------------ */
+/* ---- lent memory, files ----------------------------------------------------------------------------------------- */
 
 struct counted_release {
     struct rpc_release release;
@@ -251,7 +251,7 @@ LOOP_TEST(rpc_conn_releases_what_was_lent_once)
 {
     connect_ends(loop, NULL, NULL);
     static uint8_t data[8][50000];
-    struct counted_release lent[9] = {0};
+    struct counted_release lent[9] = {};
     struct frame_header h = {.type = MSG_ping};
     for (uint64_t i = 0; i < 8; i++) {
         lent[i].release.run = count_release;
@@ -288,14 +288,14 @@ LOOP_TEST(rpc_conn_finish_sends_what_is_queued)
     check_ended();
 }
 
-/* ---- descriptors --------------------------------------------------------------------------------------------------- */
+/* ---- descriptors ------------------------------------------------------------------------------------------------ */
 
 LOOP_TEST(rpc_conn_passes_descriptors_with_their_frames)
 {
     int before = open_descriptors(), pipes[4][2];
     struct rpc_conn_limits takes = {.receive_fds = true};
     connect_ends(loop, NULL, &takes);
-    struct counted_release lent[4] = {0};
+    struct counted_release lent[4] = {};
     uint64_t id = 0;
     for (int i = 0; i < 4; i++) {
         ck_assert_int_eq(pipe2(pipes[i], O_CLOEXEC), 0);

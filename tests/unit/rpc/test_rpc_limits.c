@@ -105,7 +105,7 @@ static uint32_t answer_of(int fd)
 /* The socket, or the error with which it is refused. */
 static int greet(uint32_t host, enum rpc_role role)
 {
-    struct buf encoded cleanup(buf_fini) = {0};
+    struct buf encoded cleanup(buf_fini) = {};
     struct msg_hello hello;
     int fd = dial(host);
     rpc_hello_fill(&(struct rpc_self){.role = role, .program = "test"}, &hello);

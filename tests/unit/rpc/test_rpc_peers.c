@@ -73,7 +73,7 @@ TEST_TIMEOUT(a_node_cannot_be_reached_where_another_one_responds, 60)
     }
 }
 
-/* ---- broken peers: raw bytes into the server ------------------------------------------------------------------------------------ */
+/* ---- broken peers: raw bytes into the server -------------------------------------------------------------------- */
 
 static void expect_closed(const char *address, const void *bytes, size_t n)
 {
@@ -102,7 +102,7 @@ TEST_TIMEOUT(corrupted_and_oversized_frames_close_the_connection_only, 60)
         path_of(path, sizeof(path));
         struct server s;
         server_start(&s, b, path);
-        uint8_t raw[256] = {0};
+        uint8_t raw[256] = {};
         expect_closed(path, "GET / HTTP/1.1\r\nHost: localhost.localdomain\r\n\r\n", 48);
         struct frame_header h = {.type = MSG_hello, .body_len = 10, .body_crc = 1};
         frame_encode(&h, raw);
@@ -158,7 +158,7 @@ TEST_TIMEOUT(a_peer_that_does_not_read_is_not_read_on, 60)
         struct rpc_self self = {.role = RPC_CLIENT, .program = "rude"};
         struct msg_hello hello;
         rpc_hello_fill(&self, &hello);
-        struct buf body = {0};
+        struct buf body = {};
         ck_assert_int_eq(msg_hello_encode(&hello, &body), 0);
         uint8_t raw[FRAME_HEADER_SIZE];
         struct frame_header h = {

@@ -68,8 +68,8 @@ static void begin(struct loop *loop, void *lends)
     char text[160];
     struct net_address address;
     struct msg_hello hello;
-    struct msg_hello_response welcome = {0};
-    struct buf body cleanup(buf_fini) = {0};
+    struct msg_hello_response welcome = {};
+    struct buf body cleanup(buf_fini) = {};
     const struct rpc_self self = {.role = RPC_CLIENT, .program = "test"};
     int listener cleanup(closep) = -1;
     memory = mmap(NULL, BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -119,12 +119,12 @@ static void end(struct loop *loop)
 {
     memory = calloc(1, BYTES);
     loop_call(loop, start_call, NULL);
-    answer(&(struct buf){0}, BYTES - 1);
+    answer(&(struct buf){}, BYTES - 1);
     put(content, BYTES - 1);
     expect_result(0);
     ck_assert(memcmp(memory, content, BYTES - 1) == 0);
     loop_call(loop, start_call, NULL);
-    answer(&(struct buf){0}, BYTES - 1);
+    answer(&(struct buf){}, BYTES - 1);
     put(content, BYTES / 2);
     close(peer);
     expect_result(-CV_CLOSED);
@@ -136,7 +136,7 @@ static void end(struct loop *loop)
 LOOP_TEST(a_cancelled_call_gives_its_memory_back_in_the_middle_of_its_response)
 {
     begin(loop, NULL);
-    answer(&(struct buf){0}, BYTES / 2);
+    answer(&(struct buf){}, BYTES / 2);
     put(content, BYTES / 4);
     cancel_and_take_the_memory(loop);
     put(content, BYTES / 4);
@@ -148,7 +148,7 @@ LOOP_TEST(a_cancelled_call_gives_its_memory_back_in_the_middle_of_its_request)
     begin(loop, loop);
     ck_assert_int_eq(recv(peer, got, 1, MSG_PEEK), 1);
     cancel_and_take_the_memory(loop);
-    answer(&(struct buf){0}, 0);
+    answer(&(struct buf){}, 0);
     ck_assert(memcmp(got, content, BYTES) == 0);
     end(loop);
 }
@@ -157,7 +157,7 @@ LOOP_TEST(an_answer_that_does_not_fit_touches_nothing)
 {
     begin(loop, NULL);
     ck_ok(mprotect(memory, BYTES, PROT_NONE));
-    answer(&(struct buf){0}, BYTES);
+    answer(&(struct buf){}, BYTES);
     put(content, BYTES);
     expect_result(-CV_BAD_MESSAGE);
     end(loop);

@@ -71,7 +71,7 @@ static void rejected(void)
     ck_assert_int_eq(verdict(), -EILSEQ);
 }
 
-/* ---- what must be taken ----------------------------------------------------------------------------------------------- */
+/* ---- what must be taken ----------------------------------------------------------------------------------------- */
 
 TEST(an_empty_history_is_linearizable)
 {
@@ -133,7 +133,7 @@ TEST(the_inode_of_a_creation_without_a_response_is_learned)
     rejected();
 }
 
-/* ---- what must be refused ----------------------------------------------------------------------------------------------- */
+/* ---- what must be refused --------------------------------------------------------------------------------------- */
 
 TEST(a_stale_read_is_refused)
 {
@@ -261,7 +261,7 @@ TEST(nonsense_is_refused_as_such)
     ck_assert_int_eq(verdict(), -E2BIG);
 }
 
-/* ---- by chance ---------------------------------------------------------------------------------------------------------- */
+/* ---- by chance -------------------------------------------------------------------------------------------------- */
 
 /* A true history: each operation happens at a moment of its own, between call and answer. */
 struct truth {
@@ -314,8 +314,8 @@ static void truly(struct truth *t, struct linear_op *o, struct prng *p)
 
 static void invent(struct prng *p, unsigned n, unsigned clients)
 {
-    struct truth t = {0};
-    uint64_t busy[16] = {0}, moment = 100;
+    struct truth t = {};
+    uint64_t busy[16] = {}, moment = 100;
     for (unsigned i = 0; i < n; i++) {
         unsigned c = (unsigned)prng_below(p, clients);
         moment = max(moment, busy[c]) + 2 + prng_below(p, 10); /* of each operation, in order */

@@ -71,7 +71,7 @@ static void write_file(const char *variable, const char *name, const void *text,
 
 TEST(keys_and_their_token_are_never_put_together_from_two_files)
 {
-    struct aws_profile p cleanup(aws_profile_fini) = {0};
+    struct aws_profile p cleanup(aws_profile_fini) = {};
     WRITE("AWS_SHARED_CREDENTIALS_FILE", "\xEF\xBB\xBF[a]\r\naws_access_key_id = K\r\naws_secret_access_key = S\r\n");
     WRITE("AWS_CONFIG_FILE",
           "[profile a]\naws_session_token = of-others\nregion = r\n[profile b]\naws_access_key_id=B\n"
@@ -82,17 +82,17 @@ TEST(keys_and_their_token_are_never_put_together_from_two_files)
     expect(&p, AWS_SETTING_SESSION_TOKEN, NULL);
     expect(&p, AWS_SETTING_REGION, "r");
     ck_assert_ptr_nonnull(strstr(p.keys_file, "AWS_SHARED_CREDENTIALS_FILE"));
-    struct aws_profile b cleanup(aws_profile_fini) = {0};
+    struct aws_profile b cleanup(aws_profile_fini) = {};
     ck_assert_int_eq(aws_profile_read("b", &b, why, sizeof(why)), 0);
     expect(&b, AWS_SETTING_SESSION_TOKEN, "D");
-    struct aws_profile half cleanup(aws_profile_fini) = {0};
+    struct aws_profile half cleanup(aws_profile_fini) = {};
     ck_assert_int_eq(aws_profile_read("half", &half, why, sizeof(why)), -EINVAL);
     ck_assert_ptr_nonnull(strstr(why, "the profile 'half' has only one of"));
 }
 
 TEST(files_that_are_not_there_are_empty_and_bad_ones_are_named)
 {
-    struct aws_profile p cleanup(aws_profile_fini) = {0};
+    struct aws_profile p cleanup(aws_profile_fini) = {};
     setenv("AWS_SHARED_CREDENTIALS_FILE", "/nonexistent/credentials", 1);
     setenv("AWS_CONFIG_FILE", "/dev/null", 1);
     ck_assert_int_eq(aws_profile_read("default", &p, why, sizeof(why)), 0);

@@ -10,8 +10,8 @@
 static const char *xattrs_of(const char *header)
 {
     static char shown[4096];
-    struct bucket_headers seen = {0};
-    struct buf list cleanup(buf_fini) = {0};
+    struct bucket_headers seen = {};
+    struct buf list cleanup(buf_fini) = {};
     char *end = stpcpy(shown, "");
     bucket_meta_note(&seen, TEXT("X-Amz-Meta-Xattr"), text_of(header));
     bucket_meta_read_xattrs(&seen, &list);
@@ -42,7 +42,7 @@ TEST(long_names_and_long_lists_are_bounded)
 
 static bool survives(const char *name, const char *value, struct ufs_write w)
 {
-    struct bucket_headers old = {0}, new = {0};
+    struct bucket_headers old = {}, new = {};
     struct ufs_change c = {.w = w};
     c.w.key = TEXT("f");
     bucket_meta_note(&old, text_of(name), text_of(value));

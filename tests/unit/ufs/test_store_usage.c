@@ -12,7 +12,7 @@
 
 TEST(requests_and_bytes_cost_their_prices_and_failures_nothing)
 {
-    struct store_prices p = {0};
+    struct store_prices p = {};
     union store_usage u = {.downloaded = 2ull << 30};
     u.requests[UFS_HEAD][OUTCOME_MISSING] = u.requests[UFS_LIST][OUTCOME_OK] = 1000;
     u.requests[UFS_PUT][OUTCOME_THROTTLED] = 1000;
@@ -22,7 +22,7 @@ TEST(requests_and_bytes_cost_their_prices_and_failures_nothing)
 
 TEST(savings_leave_out_uploads_and_a_team_pays_for_its_own_misses)
 {
-    struct store_prices p = {0};
+    struct store_prices p = {};
     union store_usage u = {.downloaded = 1000, .uploaded = 1ull << 30};
     u.requests[UFS_GET][OUTCOME_OK] = u.requests[UFS_PUT][OUTCOME_OK] = 100;
     const struct rec_served warm = {.opens = 300, .read_bytes = 3000, .jumps = 20};
@@ -39,7 +39,7 @@ TEST(savings_leave_out_uploads_and_a_team_pays_for_its_own_misses)
 TEST(readers_that_alternate_jump_once_each_and_what_a_kernel_reads_ahead_is_left_out)
 {
     for (int may_be_ahead = 0; may_be_ahead < 2; may_be_ahead++) {
-        struct served_runs runs = {0};
+        struct served_runs runs = {};
         uint64_t bytes = 0, jumps = 0;
         for (uint64_t i = 0; i < 12; i++) {
             const uint64_t offset = i % 3 * 1000 + i / 3 * 10;
@@ -57,7 +57,7 @@ TEST(what_is_no_price_is_refused)
     static const char *const wrong[] = {
         "get", "get:", "get:-1", "get:1.2.3", "got:1", "get:0,5", "get:$1", ",", "get:99999999999999999999"};
     for (size_t i = 0; i < array_size(wrong); i++)
-        ck_assert_msg(store_prices_set(&(struct store_prices){0}, TEXT("prices"), text_of(wrong[i])) == -EINVAL, "%s",
+        ck_assert_msg(store_prices_set(&(struct store_prices){}, TEXT("prices"), text_of(wrong[i])) == -EINVAL, "%s",
                       wrong[i]);
 }
 
@@ -81,7 +81,7 @@ static void add_up(void *sum, struct text uri, const union store_usage *usage)
 TEST(the_meter_is_bounded_and_reports_each_request_once)
 {
     static const char *const uris[] = {"a", "b", "c", "a"};
-    union store_usage sum = {0};
+    union store_usage sum = {};
     ck_assert_int_eq(bounds_lower("ufs_meters=2"), 0);
     for (size_t i = 0; i < array_size(uris); i++)
         ufs_meter_count(uris[i], &(struct ufs_metered){.verb = UFS_PUT});

@@ -92,7 +92,7 @@ TEST(refusals_name_the_cause_and_no_secret)
 static const char *listed(const struct bucket_dialect *dialect, const char *document)
 {
     static struct azure azure;
-    struct bucket_page page cleanup(bucket_page_fini) = {0};
+    struct bucket_page page cleanup(bucket_page_fini) = {};
     struct ufs_op op = {.ufs = &(struct ufs){.impl = &azure}};
     if (dialect->read_page(&(struct bucket_job){.op = &op, .kind = BUCKET_LIST}, text_of(document), &page) < 0)
         return "refused";
@@ -135,8 +135,8 @@ TEST(an_object_of_google_comes_back_from_its_description)
         json_pack("{ss ss ss s{ss ss} s[{ss ss}]}", "contentType", "a/b", "storageClass", "NEARLINE", "customTime",
                   "2020-01-01T00:00:00Z", "metadata", "Team", "", "a: b", "c\r\nd", "acl", "entity", "allUsers", "role",
                   "READER");
-    struct bucket_headers lines = {0};
-    struct ufs_change change = {0};
+    struct bucket_headers lines = {};
+    struct ufs_change change = {};
     google_describe(object, &lines);
     bucket_headers_add(&lines, BUCKET_TAGS ": a=b");
     json_t *back cleanup(json_decrefp) = google_resource(&lines, &change);
@@ -154,7 +154,7 @@ TEST(a_private_object_of_oss_is_written_as_private_by_either_api)
         {"<Grantee><URI>global/AllUsers</URI></Grantee><Permission>READ</Permission>", "public-read"},
     };
     for (size_t i = 0; i < array_size(cases); i++) {
-        struct bucket_headers lines = {0};
+        struct bucket_headers lines = {};
         snprintf(said, sizeof(said), "<AccessControlPolicy><Grant>%s</Grant></AccessControlPolicy>", cases[i][0]);
         ck_assert(bucket_protection_note_canned_acl(&lines, text_of(said)));
         ck_assert_str_eq(bucket_headers_value(&lines, BUCKET_ACL), cases[i][1]);

@@ -9,7 +9,7 @@
 
 static void expect(const char *key, bool beside, const char *path)
 {
-    struct buf p = {0}, k = {0};
+    struct buf p = {}, k = {};
     ck_assert_int_eq(ufs_key_to_path(text_of(key), beside, &p), 0);
     ck_assert_msg(p.n == strlen(path) && memcmp(p.p, path, p.n) == 0, "'%s' became '%.*s', expected '%s'", key,
                   (int)p.n, (char *)p.p, path);
@@ -46,7 +46,7 @@ TEST(long_components_become_directories)
     for (int n = 250; n < 1000; n += 7) {
         memset(key, 'k', (size_t)n);
         key[n] = '\0';
-        struct buf p = {0}, k = {0};
+        struct buf p = {}, k = {};
         ck_assert_int_eq(ufs_key_to_path(text_of(key), n & 1, &p), 0);
         uint32_t component = 0;
         for (size_t i = 0; i < p.n; i++) {
@@ -59,7 +59,7 @@ TEST(long_components_become_directories)
         buf_fini(&k);
     }
     snprintf(path, sizeof(path), "%%~>short/x");
-    struct buf k = {0};
+    struct buf k = {};
     ck_assert_int_eq(ufs_path_to_key(text_of(path), &k), -EINVAL);
     buf_fini(&k);
 }
@@ -68,7 +68,7 @@ TEST(malformed_names_have_no_key)
 {
     static const char *const bad[] = {"%~x", "a//b", "%~=", "%~=a/b", "", "/", "%~%a"};
     for (size_t i = 0; i < sizeof(bad) / sizeof(*bad); i++) {
-        struct buf k = {0};
+        struct buf k = {};
         ck_assert_msg(ufs_path_to_key(text_of(bad[i]), &k) == -EINVAL, "'%s' was accepted", bad[i]);
         buf_fini(&k);
     }
@@ -87,7 +87,7 @@ TEST(random_keys_come_back)
         if (!*key)
             continue;
         bool beside = prng_below(&p, 4) == 0 && key[strlen(key) - 1] != '/';
-        struct buf path = {0}, back = {0};
+        struct buf path = {}, back = {};
         ck_assert_int_eq(ufs_key_to_path(text_of(key), beside, &path), 0);
         ck_assert_int_eq(ufs_path_to_key((struct text){(char *)path.p, (uint32_t)path.n}, &back), 0);
         ck_assert_msg(back.n == strlen(key) && memcmp(back.p, key, back.n) == 0, "'%s' -> '%.*s' -> '%.*s'", key,

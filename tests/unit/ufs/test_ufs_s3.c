@@ -74,7 +74,7 @@ TEST(sha256_of_an_empty_body_is_the_known_hash)
 
 TEST(keys_are_encoded_and_decoded)
 {
-    struct buf b = {0};
+    struct buf b = {};
     ck_assert_int_eq(url_encode(TEXT("a b/ü~+%"), true, &b), 0);
     ck_assert_str_eq((char *)b.p, "a%20b/%C3%BC~%2B%25");
     b.n = 0;
@@ -100,8 +100,8 @@ static const char page_text[] =
 
 TEST(a_page_is_parsed_and_sorted)
 {
-    struct bucket_page p cleanup(bucket_page_fini) = {0};
-    ck_assert_int_eq(s3_read_page(&(struct bucket_job){.op = &(struct ufs_op){0}}, text_of(page_text), &p), 0);
+    struct bucket_page p cleanup(bucket_page_fini) = {};
+    ck_assert_int_eq(s3_read_page(&(struct bucket_job){.op = &(struct ufs_op){}}, text_of(page_text), &p), 0);
     const struct bucket_page_entry *e = p.entries;
     ck_assert_uint_eq(p.count, 3);
     ck_assert_str_eq(ufs_string(&p.token), "tok/en==");
@@ -126,8 +126,8 @@ TEST(what_is_no_listing_is_refused)
         "<html><body><Contents>x</Contents></body></html>",
     };
     for (size_t i = 0; i < array_size(bad); i++) {
-        struct bucket_page p cleanup(bucket_page_fini) = {0};
-        ck_assert_int_eq(s3_read_page(&(struct bucket_job){.op = &(struct ufs_op){0}}, text_of(bad[i]), &p),
+        struct bucket_page p cleanup(bucket_page_fini) = {};
+        ck_assert_int_eq(s3_read_page(&(struct bucket_job){.op = &(struct ufs_op){}}, text_of(bad[i]), &p),
                          -CV_BAD_MESSAGE);
     }
 }
@@ -151,10 +151,10 @@ TEST(a_page_says_whether_more_follow_where_they_begin_and_of_which_version_it_is
         {"<NextContinuationToken>t</NextContinuationToken><IsTruncated>false</IsTruncated>", {false, false, ""}},
     };
     for (size_t i = 0; i < array_size(pages); i++) {
-        struct bucket_page p cleanup(bucket_page_fini) = {0};
+        struct bucket_page p cleanup(bucket_page_fini) = {};
         char text[300];
         snprintf(text, sizeof(text), "<ListBucketResult>%s</ListBucketResult>", pages[i].text);
-        ck_assert_int_eq(s3_read_page(&(struct bucket_job){.op = &(struct ufs_op){0}}, text_of(text), &p), 0);
+        ck_assert_int_eq(s3_read_page(&(struct bucket_job){.op = &(struct ufs_op){}}, text_of(text), &p), 0);
         ck_assert_int_eq(p.more, pages[i].rest.more);
         ck_assert_int_eq(p.first_version, pages[i].rest.first_version);
         ck_assert(text_equal(ufs_text(&p.marker), text_of(pages[i].rest.marker)));
@@ -193,7 +193,7 @@ TEST(a_bucket_is_where_endpoint_region_and_addressing_say)
         {"http://h:9000/gate/way/", "x", false, "http://h:9000", "/gate/way/b"},
         {"http://h:9000/gate", "x", true, "http://b.h:9000", "/gate"},
     };
-    struct bucket_place p = {0};
+    struct bucket_place p = {};
     char why[200];
     for (size_t i = 0; i < array_size(places); i++) {
         ck_assert_int_eq(
@@ -220,7 +220,7 @@ TEST(a_redirect_keeps_fips_ipv6_and_the_partition)
         {"https://s3.cn-north-1.amazonaws.com.cn", "cn-northwest-1", "s3.cn-northwest-1.amazonaws.com.cn"},
         {"https://s3.eusc-de-east-1.amazonaws.eu", "eusc-de-west-1", "s3.eusc-de-west-1.amazonaws.eu"},
     };
-    struct bucket_place p = {0};
+    struct bucket_place p = {};
     char why[200];
     for (size_t i = 0; i < array_size(cases); i++) {
         ck_assert_int_eq(bucket_place_set(&p, cases[i][0], "us-east-1", "b-fips", true, why, sizeof(why)), 0);

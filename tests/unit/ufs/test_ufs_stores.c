@@ -100,7 +100,7 @@ TEST(modes_of_rclone_and_of_s3fs_are_told_apart)
 {
     static const char *const modes[] = {"100640", "33184", "0100640", "640"};
     for (size_t i = 0; i < array_size(modes); i++) {
-        struct bucket_headers seen = {0};
+        struct bucket_headers seen = {};
         struct ufs_entry e;
         bucket_meta_note(&seen, i ? TEXT("X-Amz-Meta-Mode") : TEXT("x-goog-meta-mode"), text_of(modes[i]));
         bucket_meta_read(&seen, &e);

@@ -14,7 +14,7 @@ static struct text text_in(const struct buf *b)
 
 TEST(ranges_map_both_ways_up_to_their_ends)
 {
-    struct buf map cleanup(buf_fini) = {0}, text cleanup(buf_fini) = {0};
+    struct buf map cleanup(buf_fini) = {}, text cleanup(buf_fini) = {};
     uint32_t id = 0;
     ck_assert_int_eq(id_map_parse(&map, ID_USER, "0:100000:1000,4294967290:5:5"), 0);
     ck_assert(id_map_to_cluster(text_in(&map), ID_USER, 999, &id) && id == 100999);
@@ -35,7 +35,7 @@ TEST(bad_overlapping_and_too_many_ranges_are_refused)
     static const char *const bad[] = {
         "",       "1",      "1:2",    "1:2:",           "1:2:0",          "-1:2:3",
         "1: 2:3", "1:2:3x", "1:2:3,", "4294967295:1:1", "1:4294967290:6", "1:2:99999999999"};
-    struct buf map cleanup(buf_fini) = {0};
+    struct buf map cleanup(buf_fini) = {};
     char one[32];
     for (size_t i = 0; i < array_size(bad); i++, map.n = 0)
         ck_assert_msg(id_map_parse(&map, ID_USER, bad[i]) == -EINVAL, "'%s'", bad[i]);

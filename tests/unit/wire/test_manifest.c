@@ -100,7 +100,7 @@ TEST(manifest_notices_a_flipped_bit_a_missing_file_and_a_byte_too_many)
 TEST(manifest_refuses_every_truncation_and_every_flipped_bit)
 {
     struct manifest m = sample(make_dir()), back;
-    struct buf b cleanup(buf_fini) = {0};
+    struct buf b cleanup(buf_fini) = {};
     ck_assert_int_eq(manifest_encode(&m, &b), 0);
     for (size_t n = 0; n < b.n; n++)
         ck_assert_int_lt(manifest_decode(b.p, n, &back), 0);

@@ -41,7 +41,7 @@ static void fill(const struct wire_desc *d, void *record, struct prng *p)
         }
         case WIRE_REC: fill(f->nest(), at, p); break;
         case WIRE_LIST: {
-            struct buf b = {0};
+            struct buf b = {};
             void *element = calloc(1, f->nest()->size);
             for (int k = 0; k < 2; k++) {
                 fill(f->nest(), element, p);
@@ -74,7 +74,7 @@ TEST(every_message_survives_a_round_trip)
     for (const struct wire_desc *d; (d = each_message(&type));) {
         void *m = keep(calloc(1, d->size)), *back = keep(malloc(d->size));
         fill(d, m, &p);
-        struct buf b = {0}, again = {0};
+        struct buf b = {}, again = {};
         ck_assert_int_eq(wire_encode(d, m, &b), 0);
         keep(b.p);
         ck_assert_uint_eq(b.n, wire_size(d, m));
@@ -84,7 +84,7 @@ TEST(every_message_survives_a_round_trip)
         ck_assert_uint_eq(b.n, again.n);
         if (b.n)
             ck_assert_mem_eq(b.p, again.p, b.n);
-        struct buf text = {0};
+        struct buf text = {};
         ck_assert_int_eq(wire_print(d, back, &text), 0);
         keep(text.p);
         count++;
@@ -100,7 +100,7 @@ TEST(every_message_refuses_truncation_inside_a_field)
     for (const struct wire_desc *d; (d = each_message(&type));) {
         void *m = keep(calloc(1, d->size)), *back = keep(malloc(d->size));
         fill(d, m, &p);
-        struct buf b = {0};
+        struct buf b = {};
         ck_assert_int_eq(wire_encode(d, m, &b), 0);
         keep(b.p);
         int refused = 0, accepted = 0;
@@ -123,7 +123,7 @@ TEST(decoder_survives_noise)
     for (const struct wire_desc *d; (d = each_message(&type));) {
         void *m = keep(calloc(1, d->size)), *back = keep(malloc(d->size));
         fill(d, m, &p);
-        struct buf b = {0};
+        struct buf b = {};
         ck_assert_int_eq(wire_encode(d, m, &b), 0);
         keep(b.p);
         for (int i = 0; b.n && i < 200; i++) {
@@ -154,7 +154,7 @@ TEST(message_types_of_responses_are_the_requests_with_the_high_bit)
 TEST(lookup_has_golden_bytes)
 {
     struct msg_lookup m = {.head = {.session = 2, .uid = 3}, .parent = 1, .name = TEXT("ab")};
-    struct buf b = {0};
+    struct buf b = {};
     ck_assert_int_eq(msg_lookup_encode(&m, &b), 0);
     keep(b.p);
     static const uint8_t golden[] = {
@@ -174,7 +174,7 @@ TEST(lookup_has_golden_bytes)
 TEST(fields_of_a_newer_sender_are_ignored_and_of_an_older_one_zero)
 {
     struct msg_ping m = {.sent_ns = 5};
-    struct buf b = {0};
+    struct buf b = {};
     ck_assert_int_eq(msg_ping_encode(&m, &b), 0);
     ck_assert_int_eq(buf_append(&b, "newer", 5), 0);
     keep(b.p);
@@ -186,7 +186,7 @@ TEST(fields_of_a_newer_sender_are_ignored_and_of_an_older_one_zero)
 
 TEST(lists_walk_all_their_records)
 {
-    struct buf b = {0};
+    struct buf b = {};
     for (uint64_t i = 0; i < 5; i++) {
         struct rec_dir_entry e = {.inode = i, .name = TEXT("x")};
         ck_assert_int_eq(rec_dir_entry_append(&b, &e), 0);

@@ -240,7 +240,7 @@ static void let_go(struct view *v)
 {
     if (v->backing)
         client_backing_unref(v->backing);
-    *v = (struct view){0};
+    *v = (struct view){};
 }
 
 static void let_go_of_all(struct client *c)

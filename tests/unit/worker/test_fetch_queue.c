@@ -27,7 +27,7 @@ static void check_order(const char *arrivals, const char *expected)
     char order[array_size(fetches) + 1] = "";
     struct fetch_queue q;
     struct loop *loop;
-    ck_ok(loop_new(&(struct loop_options){0}, &loop));
+    ck_ok(loop_new(&(struct loop_options){}, &loop));
     fetch_queue_init(&q, loop, &core, NULL);
     for (size_t i = 0; arrivals[i]; i++) {
         fetches[i] = (struct fetch){start, arrivals[i] == 'R' ? UFS_URGENT : arrivals[i] == 'A' ? UFS_AHEAD : UFS_BULK};

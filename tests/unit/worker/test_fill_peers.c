@@ -10,7 +10,7 @@
 void ask_table(struct worker_master *m, struct worker_call *call, uint16_t type, const struct wire_desc *desc,
                const void *record, uint64_t deadline_ns)
 {
-    struct buf body cleanup(buf_fini) = {0};
+    struct buf body cleanup(buf_fini) = {};
     table_answer(record, &body);
     call->done(call, 0, &(struct rpc_frame){.header.body_len = (uint32_t)body.n, .body = body.p});
 }

@@ -9,7 +9,7 @@
 TEST(five_hundred_hosts_are_nine_steps_deep_and_nobody_feeds_more_than_two)
 {
     const struct rec_block b = {.inode = 1, .version = 1, .base_version = 1, .base_length = 64u << 20};
-    unsigned depth[HOSTS + 1] = {0}, children[HOSTS + 1] = {0}; /* 0: the owner */
+    unsigned depth[HOSTS + 1] = {}, children[HOSTS + 1] = {}; /* 0: the owner */
     struct reader_trees *t;
     ck_ok(reader_trees_new(&t));
     for (uint64_t host = 1; host <= HOSTS; host++) {

@@ -183,7 +183,7 @@ TEST(a_block_that_is_cached_in_memory_is_overwritten_on_a_disk)
     restart(THREE);
     ck_ok(read_block(&b));
     struct block_info listed[4];
-    ck_assert_int_eq(worker_volumes_list(t.v, &(struct block_cursor){0}, listed, 4), 1);
+    ck_assert_int_eq(worker_volumes_list(t.v, &(struct block_cursor){}, listed, 4), 1);
     ck_assert(listed[0].dirty);
     ck_ok(worker_volumes_remove(t.v, 1, BLOCK_REMOVE_ALL));
     ck_assert_uint_eq(used_of("m") + used_of("s"), 0);
@@ -206,7 +206,7 @@ TEST(a_load_brings_a_cached_block_to_its_tier)
 TEST(lists_have_each_block_once_and_in_order_whatever_the_page)
 {
     struct block_info page[7];
-    struct block_cursor cursor = {0};
+    struct block_cursor cursor = {};
     uint64_t next = 1;
     start("[SSD:64MiB]a [SSD:64MiB]b [SSD:64MiB]c");
     for (uint64_t inode = 1; inode <= 100; inode++)
@@ -272,7 +272,7 @@ static void *race(void *arg)
     struct rec_block b = written_block((uintptr_t)arg, BUCKET);
     const struct block_key key = key_of(b.inode, 0, b.version);
     struct prng random = {b.inode};
-    uint32_t has[PAGES] = {0}, page[1024] = {0};
+    uint32_t has[PAGES] = {}, page[1024] = {};
     for (uint32_t round = 1; racing; round++) {
         struct worker_route *route cleanup(worker_route_release_p) = NULL;
         uint32_t at = (uint32_t)prng_below(&random, PAGES);

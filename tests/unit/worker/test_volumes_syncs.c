@@ -10,7 +10,7 @@ static char calls[256];
 static bool has_left(struct block_store *s)
 {
     struct block_moving block;
-    return block_move_list(s, &(struct block_cursor){0}, &block, 1) == 1 && block.role == BLOCK_LEFT;
+    return block_move_list(s, &(struct block_cursor){}, &block, 1) == 1 && block.role == BLOCK_LEFT;
 }
 
 /* A letter for each call of the moving thread; a capital one once the block has left its source. */

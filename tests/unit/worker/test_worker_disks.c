@@ -254,7 +254,7 @@ TEST(a_cold_sample_with_a_file_of_its_own_visits_the_disk_once)
 static int blocks_on(uint32_t disk)
 {
     struct block_info list[32];
-    return block_store_list(volumes->volumes[disk].store, &(struct block_cursor){0}, list, array_size(list));
+    return block_store_list(volumes->volumes[disk].store, &(struct block_cursor){}, list, array_size(list));
 }
 
 TEST(a_large_file_lies_on_all_disks_whether_it_is_fetched_or_written)
@@ -309,7 +309,7 @@ TEST(a_missed_small_file_is_found_absent_without_a_disk_thread)
     for (uint64_t inode = 10; inode < 110; inode++) {
         const struct rec_block b = clean_block(inode, 0, 16 * KIB);
         ufs_file(&g, inode, BASE, 16 * KIB);
-        ck_ok(fill(&p, &b, 0, 1, BLOCK_LOAD, &(struct msg_block_fill_response){0}));
+        ck_ok(fill(&p, &b, 0, 1, BLOCK_LOAD, &(struct msg_block_fill_response){}));
     }
     ck_assert(rig_metric(&g, "works_total") == 1);
     end();

@@ -288,7 +288,7 @@ TEST(worker_refuses_malformed_messages)
                       message_name(types[i]));
         answer_free(&a);
     }
-    struct msg_ping ping = {0};
+    struct msg_ping ping = {};
     struct answer a = ask(&p, 0x02f0, msg_ping_desc(), &ping, NULL, 0);
     ck_error(a.result, -CV_UNKNOWN_MESSAGE);
     answer_free(&a);

@@ -31,7 +31,7 @@ static void begin_with(unsigned slots, const char *disk_timeout)
     ck_ok(worker_volumes_set_dirs(core->volumes, &(struct option_list){(char *[]){dirs[0], dirs[1]}, 2}, NULL));
     until(core->volumes->tiers == TIER_SET_DISKS && core->registered);
     hang_settle(core->volumes);
-    ck_ok(block_store_file_id(first->store, &(uint64_t){0})); /* the first one may write the mark of the index */
+    ck_ok(block_store_file_id(first->store, &(uint64_t){})); /* the first one may write the mark of the index */
     peer_begin(&p, g.socket, SESSION);
 }
 
@@ -725,7 +725,7 @@ TEST(heartbeats_go_on_beside_a_note_of_the_incarnation_that_is_stuck)
 
 TEST(a_repair_sends_requests_to_its_own_worker_while_another_disk_could_serve)
 {
-    struct buf answer cleanup(buf_fini) = {0};
+    struct buf answer cleanup(buf_fini) = {};
     const struct msg_block_sums m = {written_block(1, 10, 100), .target = 1};
     begin();
     ck_assert(!copy_here(core, MSG_block_sums, &m, NULL, 0, &answer));

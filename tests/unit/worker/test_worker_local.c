@@ -250,7 +250,7 @@ TEST(worker_checks_only_granted_pages_and_its_written_blocks_first)
     rig_end(&g);
 }
 
-/* ---- memory for what is written -------------------------------------------------------------------------------------------- */
+/* ---- memory for what is written --------------------------------------------------------------------------------- */
 
 struct lent {
     int result;

@@ -98,7 +98,7 @@ TEST(small_files_that_are_summed_together_share_their_syncs)
     holds_syncs = true;
     for (uint64_t i = 0; i < FILES; i++)
         sums_begin(&calls[i], written_block(1 + i, 30, SMALL));
-    ck_assert_int_eq(get(&p, &(struct rec_block){0}, 0, 1, 0, NULL, NULL), -EINVAL); /* so all have arrived */
+    ck_assert_int_eq(get(&p, &(struct rec_block){}, 0, 1, 0, NULL, NULL), -EINVAL); /* so all have arrived */
     index_syncs = 0;
     holds_syncs = false;
     for (uint64_t i = 0; i < FILES; i++)

@@ -50,7 +50,7 @@ static void end(void)
 
 static int sync_block(struct rec_synced_block b)
 {
-    struct buf list cleanup(buf_fini) = {0};
+    struct buf list cleanup(buf_fini) = {};
     ck_ok(rec_synced_block_append(&list, &b));
     const struct msg_block_sync m = {.inode = INODE, .blocks = wire_list_of(&list, 1)};
     return result_of(ask(&p, MSG_block_sync, msg_block_sync_desc(), &m, NULL, 0));
@@ -70,7 +70,7 @@ TEST(no_kind_of_read_under_a_new_epoch_truncates_uncommitted_bytes)
     const struct rec_block b = block(21, PART);
     begin();
     ck_assert_int_eq(read_part(b, 0), PART);
-    ck_ok(fill(&p, &b, 0, 1, 0, &(struct msg_block_fill_response){0}));
+    ck_ok(fill(&p, &b, 0, 1, 0, &(struct msg_block_fill_response){}));
     const struct opened o = open_block(&p, &b, 0);
     ck_ok(o.result);
     close(o.fd);
@@ -173,7 +173,7 @@ TEST(a_write_from_before_a_loss_leaves_no_gap)
 
 TEST(a_write_that_has_expired_changes_nothing_and_learns_the_clock)
 {
-    struct write_clock known = {0};
+    struct write_clock known = {};
     struct msg_block_write m = {.block = block(20, 2 * PART), .crc = crc32c(0, "xyz", 3)};
     struct msg_block_write_response said;
     begin();

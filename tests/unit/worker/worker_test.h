@@ -91,7 +91,7 @@ static inline void master_beat(struct fake_master *m, struct rpc_request *q)
     struct msg_worker_heartbeat_response a = {.attachments_version = m->attachments_version,
                                               .register_again = atomic_exchange(&m->register_again, false),
                                               .bundles = true};
-    struct buf drops = {0};
+    struct buf drops = {};
     ck_ok(msg_worker_heartbeat_decode(q->body, q->header.body_len, &h));
     a.paces_sweeps = m->paces_sweeps;
     a.sweep_pages = h.sweep_request && h.sweep_request == m->grants;
@@ -111,7 +111,7 @@ static inline void master_attachments(struct fake_master *m, struct rpc_request 
 {
     struct rec_attachment one = {.attachment = 1, .inode = 1, .path = text_of("/"), .uri = text_of(m->uri)};
     struct msg_worker_attachments_response a = {.attachments_version = m->attachments_version};
-    struct buf list = {0};
+    struct buf list = {};
     m->attachments_asked++;
     rec_attachment_append(&list, &one);
     a.attachments = wire_list_of(&list, 1);
@@ -165,7 +165,7 @@ static inline void master_request(struct rpc_request *q, void *user)
         break;
     case MSG_sessions_check: {
         uint8_t ended[8];
-        struct msg_sessions_check_response a = {0};
+        struct msg_sessions_check_response a = {};
         put_le64(ended, m->session_ended);
         m->sessions_asked++;
         if (m->session_ended)
@@ -176,7 +176,7 @@ static inline void master_request(struct rpc_request *q, void *user)
     case MSG_blocks_check: master_blocks(m, q); break;
     case MSG_replica_report: rpc_respond(q, 0, 0, NULL, NULL); break;
     case MSG_replica_list:
-        rpc_respond(q, 0, 0, msg_replica_list_response_desc(), &(struct msg_replica_list_response){0});
+        rpc_respond(q, 0, 0, msg_replica_list_response_desc(), &(struct msg_replica_list_response){});
         break;
     default: rpc_respond(q, -CV_UNKNOWN_MESSAGE, 0, NULL, NULL);
     }
@@ -302,7 +302,7 @@ static inline void rig_end(struct rig *g)
 /* The value of a metric, as a scrape shows it: "fill_bytes_total". */
 static inline double rig_metric(struct rig *g, const char *name)
 {
-    struct buf out = {0};
+    struct buf out = {};
     char line[128];
     ck_ok(metrics_write_text(g->metrics, &out));
     ck_ok(buf_append(&out, "", 1));
@@ -525,7 +525,7 @@ static inline int get(struct peer *p, const struct rec_block *b, uint32_t offset
 {
     struct msg_block_read q = {.block = *b, .offset = offset, .length = length, .flags = flags};
     struct answer a = ask(p, MSG_block_read, msg_block_read_desc(), &q, NULL, 0);
-    struct msg_block_read_response m = {0};
+    struct msg_block_read_response m = {};
     if (a.result == 0) {
         ck_ok(msg_block_read_response_decode(a.body, a.body_n, &m));
         ck_checksums(&m, offset, &a);
@@ -607,7 +607,7 @@ static inline struct rec_presence presence(struct peer *p, uint64_t inode)
     struct msg_presence q = {.inodes = {(const char *)id, 8}};
     struct answer a = ask(p, MSG_presence, msg_presence_desc(), &q, NULL, 0);
     struct msg_presence_response m;
-    struct rec_presence ret = {0};
+    struct rec_presence ret = {};
     ck_ok(a.result);
     ck_ok(msg_presence_response_decode(a.body, a.body_n, &m));
     rec_for_each (presence, one, &m.inodes) {

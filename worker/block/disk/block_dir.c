@@ -250,7 +250,7 @@ static int read_mounted(int dir_fd, struct block_mounted *m)
 int block_dir_remount_id(const struct block_dir *d, const char *path, uint64_t boot, uint64_t *ret)
 {
     const uint64_t now = block_io_read_mount_id(d->fd);
-    struct block_mounted found = {0}, first = {boot, now, BLOCK_MOUNTED_VERSION};
+    struct block_mounted found = {}, first = {boot, now, BLOCK_MOUNTED_VERSION};
     int r = now ? read_mounted(d->fd, &found) : 0;
     if (r == -CV_BAD_CHECKSUM) {
         log_warn(r, "'%s/mounted' is damaged; written data that was not synced counts as lost", path);

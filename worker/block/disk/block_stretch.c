@@ -20,7 +20,7 @@ static void push(struct work *w, uint32_t from, uint32_t to)
 
 static void put(struct block_stretches *s, const struct work *w, int skip)
 {
-    *s = (struct block_stretches){0};
+    *s = (struct block_stretches){};
     for (int i = skip; i < w->n; i++)
         s->at[i - skip] = w->at[i];
 }
@@ -28,7 +28,7 @@ static void put(struct block_stretches *s, const struct work *w, int skip)
 /* Returns the sorted stretches with [from, to) merged in. */
 static struct work merged_with(const struct block_stretches *s, uint32_t from, uint32_t to)
 {
-    struct work w = {0};
+    struct work w = {};
     for (int i = 0; i < BLOCK_STRETCHES; i++) {
         const struct block_stretch *t = &s->at[i];
         if (t->from < t->to && t->from <= to && from <= t->to) {
@@ -78,7 +78,7 @@ void block_stretches_force(struct block_stretches *s, uint32_t from, uint32_t to
 
 bool block_stretches_sub(struct block_stretches *s, uint32_t from, uint32_t to)
 {
-    struct work w = {0};
+    struct work w = {};
     bool changed = false;
     for (int i = 0; i < BLOCK_STRETCHES; i++) {
         const struct block_stretch *t = &s->at[i];

@@ -123,7 +123,7 @@ static int flush_moves(struct clearing *c, int r)
             b->present = b->checked = b->doubt = b->damaged = 0;
             b->exists = b->epoch != 0;
             b->packed = false;
-            b->heat = (struct block_heat){0};
+            b->heat = (struct block_heat){};
             block_attach(s, b, NULL);
         }
         if (m->to)
@@ -141,7 +141,7 @@ static int clear_entry(struct clearing *c, const struct block_entry_head *head, 
 {
     struct block_store *s = c->s;
     struct move *m = &c->moves[c->count];
-    *m = (struct move){0};
+    *m = (struct move){};
     int r = block_hold(s, head->inode, 0, &m->block);
     if (r < 0)
         return r;

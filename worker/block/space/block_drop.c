@@ -141,7 +141,7 @@ static void forget_written(struct block *b)
     b->durable = b->in_file = 0;
     b->truncations++;
     b->watched = false;
-    b->torn = b->mended = b->filled = b->gaps = (struct block_stretches){0};
+    b->torn = b->mended = b->filled = b->gaps = (struct block_stretches){};
     b->blank = 0;
 }
 

@@ -193,8 +193,8 @@ static int visit_block(struct block_store *s, struct pass *p, uint64_t inode, ui
 /* Visit the inode's next block from s->hand_index on, and advance the clock. */
 static int visit_file(struct block_store *s, struct pass *p, uint64_t inode)
 {
-    struct block_row_block row = {0};
-    uint32_t index[2] = {0};
+    struct block_row_block row = {};
+    uint32_t index[2] = {};
     int count, r = next_blocks(s, inode, s->hand_index, index, &count, &row);
     bool more = count > 1;
     if (r == 0 && !(count && keeps_block(s, p, inode, index[0], &row)))

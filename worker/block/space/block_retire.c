@@ -87,7 +87,7 @@ static void leave_memory(struct block_store *s, struct block *b)
 {
     b->present = b->open = b->checked = b->written = b->doubt = b->damaged = 0;
     b->allocated = 0;
-    b->heat = (struct block_heat){0};
+    b->heat = (struct block_heat){};
     b->exists = b->epoch != 0;
     b->unsaved = false;
     block_attach(s, b, NULL);
@@ -149,7 +149,7 @@ static void release_claims(struct block_store *s, struct block_retire *x)
     block_file_unclaim(s, x->file);
     block_file_unhold_locked(s, x->file);
     free(x->blocks);
-    *x = (struct block_retire){0};
+    *x = (struct block_retire){};
 }
 
 void block_retire_abort(struct block_store *s, struct block_retire *x)

@@ -30,7 +30,7 @@ static void put_row(struct block_store *s, struct block_batch *batch, const stru
         .bytes = bytes,
         .exported = f->exported,
     };
-    struct block_row_mark mark = {0};
+    struct block_row_mark mark = {};
     block_batch_put(batch, &key, &row, sizeof(row));
     if (closed)
         block_batch_delete(batch, &active);
@@ -253,7 +253,7 @@ int block_segment_recover(struct block_store *s)
             r = block_file_hold(s, BLOCK_FILE_SEGMENT, id, &f);
         if (r < 0)
             return r;
-        struct stat st = {0};
+        struct stat st = {};
         r = block_file_use(s, f);
         if (r == 0) {
             r = fstat(f->fd, &st) < 0 ? -errno : 0;

@@ -125,14 +125,14 @@ static int end_bundle(struct block_store *s, struct sweep *w, struct block_batch
     if (w->file)
         block_file_unhold(s, w->file);
     block_batch_clear(batch);
-    *w = (struct sweep){0};
+    *w = (struct sweep){};
     return r;
 }
 
 int block_sweep(struct block_store *s)
 {
     struct block_row_key prefix = block_key_plain(BLOCK_ROW_GARBAGE), key;
-    struct sweep w = {0};
+    struct sweep w = {};
     pthread_mutex_lock(&s->lock);
     bool any = s->garbage_rows > (s->bundle.file ? 1 : 0);
     pthread_mutex_unlock(&s->lock);

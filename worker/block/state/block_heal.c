@@ -194,7 +194,7 @@ static int keep_entry(struct healing *h, const struct block_row_key *key, struct
 /* Returns whether the entry's data matches its head. A deleted entry was punched, so it does not. */
 static bool has_data(int fd, const struct block_entry_head *head)
 {
-    struct block_units u = {0};
+    struct block_units u = {};
     void *data cleanup(freep) = block_io_alloc(head->length);
     size_t n = 0;
     if (!data || block_io_read(fd, data, head->length, head->offset, &n) < 0)
@@ -255,7 +255,7 @@ static int keep_bundle(void *arg, uint64_t id)
     if (r < 0)
         return block_io_lost(r) ? 0 : r;
     for (uint32_t i = BLOCK_BUNDLE_ENTRIES; r == 0 && i-- > 0;) { /* the newest entry comes first */
-        struct block_entry_head head = {0};
+        struct block_entry_head head = {};
         size_t n = 0;
         r = block_io_read(fd, &head, sizeof(head), i * sizeof(head), &n);
         if (block_io_lost(r))
@@ -265,7 +265,7 @@ static int keep_bundle(void *arg, uint64_t id)
     }
     /* Add an empty garbage row, so that block_sweep.c deletes the bundle if it has no entries left. */
     struct block_row_key key = block_key_block(BLOCK_ROW_GARBAGE, id, 0);
-    struct block_row_garbage garbage = {0};
+    struct block_row_garbage garbage = {};
     block_batch_clear(h->batch);
     block_batch_put(h->batch, &key, &garbage, sizeof(garbage));
     return r < 0 ? r : block_index_write(h->fresh, h->batch, false);

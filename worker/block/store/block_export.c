@@ -144,8 +144,8 @@ int block_export_until_boot(struct block_store *s, uint64_t file_id)
 static int row_until_boot(struct block_store *s, struct block_iter *i, const struct block_row_key *key)
 {
     const bool backing = key->p[0] == BLOCK_ROW_FILE;
-    struct block_row_file file = {0};
-    struct block_row_segment segment = {0};
+    struct block_row_file file = {};
+    struct block_row_segment segment = {};
     struct block_file *f;
     int r = backing ? block_iter_row(i, &file, sizeof(file)) : block_iter_row(i, &segment, sizeof(segment));
     if (r < 0 || (backing ? file.exported : segment.exported) != s->boot)

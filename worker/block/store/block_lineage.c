@@ -14,7 +14,7 @@ int block_lineage_get(struct block_store *s, const struct block_key *key, struct
     if (r < 0 && r != -ENOENT)
         return block_store_index_error(s, r);
     *ret = r == 0 && row.block_version == key->version ? (struct rec_lineage){row.since, row.until}
-                                                       : (struct rec_lineage){0};
+                                                       : (struct rec_lineage){};
     return 0;
 }
 
@@ -48,7 +48,7 @@ int block_lineage_extend(struct block_store *s, const struct block_key *next, st
 
 int block_lineage_copy(struct block_store *from, struct block_store *to, const struct block_key *key)
 {
-    struct rec_lineage lineage = {0};
+    struct rec_lineage lineage = {};
     int r = block_lineage_get(from, key, &lineage);
     return r < 0 || !lineage.since ? r : block_lineage_put(to, key, lineage);
 }

@@ -49,7 +49,7 @@ static int compact(struct block_store *s)
         s->compact_next = 0; /* the next search for a segment to compact begins at the first one */
     if (r < 0 || !found)
         return r < 0 ? r : 0;
-    struct block_freed freed = {0};
+    struct block_freed freed = {};
     r = block_clear_segment(s, found, BLOCK_SEGMENT_COMPACT, &freed);
     return r == -CV_BUSY ? 0 : r;
 }
@@ -142,7 +142,7 @@ static int checksum_unloaded(struct block_store *s)
         return r == -CV_BUSY ? 0 : block_store_index_error(s, r);
     pthread_mutex_lock(&s->lock);
     s->unloaded.open_checksummed = s->unloaded.open_at_pass;
-    s->unloaded.pass = (struct block_cursor){0};
+    s->unloaded.pass = (struct block_cursor){};
     pthread_mutex_unlock(&s->lock);
     return 0;
 }

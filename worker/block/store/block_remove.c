@@ -62,7 +62,7 @@ int block_store_drop_clean(struct block_store *s, uint64_t inode, uint32_t index
 static int forget_lost(struct block_store *s, struct block_file *f)
 {
     char name[BLOCK_NAME_MAX];
-    struct stat st = {0};
+    struct stat st = {};
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     if (!batch)
         return -ENOMEM;

@@ -246,9 +246,9 @@ static int recover_left(struct block_store *s)
  * only, so none may be left out. */
 static int resume_writes(struct block_store *s)
 {
-    struct block_cursor at = {0};
+    struct block_cursor at = {};
     int r = block_durable_resume(s, &at);
-    for (struct block_cursor before = {0}; r == -CV_BUSY && (at.inode != before.inode || at.index != before.index);) {
+    for (struct block_cursor before = {}; r == -CV_BUSY && (at.inode != before.inode || at.index != before.index);) {
         before = at;
         r = block_store_sync(s) ?: block_durable_resume(s, &at);
     }

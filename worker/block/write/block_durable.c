@@ -112,7 +112,7 @@ static int save(struct block_store *s, struct block_file *f, const struct saving
     x.in_file = it->in_file;
     x.mended = it->torn;
     if (memcmp(&x.filled, &it->filled, sizeof(x.filled)) == 0)
-        x.filled = (struct block_stretches){0};
+        x.filled = (struct block_stretches){};
     *ret_all &= same || !here;
     pthread_mutex_unlock(&s->lock);
     return same ? block_change(s, b, &x) : 0;
@@ -120,7 +120,7 @@ static int save(struct block_store *s, struct block_file *f, const struct saving
 
 int block_durable_save(struct block_store *s, struct block_file *f, bool patient, bool *ret_all)
 {
-    struct savings list = {0};
+    struct savings list = {};
     *ret_all = true;
     block_size_check(s, f);
     int r = capture_unsaved(s, f, patient, &list, ret_all);
@@ -155,7 +155,7 @@ static int tear(struct block_store *s, const struct block_row_key *at, struct bl
                 const struct block_stretches *filled)
 {
     struct block_row_key key = *at;
-    struct block_row_torn torn = {0};
+    struct block_row_torn torn = {};
     struct block_batch *batch cleanup(block_batch_free_p) = block_batch_new();
     int r = batch ? 0 : -ENOMEM;
     key.p[0] = BLOCK_ROW_TORN;
@@ -251,7 +251,7 @@ static int interrupt(struct block_store *s, uint64_t inode, uint32_t index, cons
 
 int block_durable_recover(struct block_store *s)
 {
-    int r = block_durable_each_writing(s, false, &(struct block_cursor){0}, interrupt);
+    int r = block_durable_each_writing(s, false, &(struct block_cursor){}, interrupt);
     return r == 0 && s->interrupted_count ? block_store_sync_index(s) : r;
 }
 

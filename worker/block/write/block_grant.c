@@ -83,7 +83,7 @@ static struct block_change plan_begin(const struct block *b, const struct block_
         x.base_version = b->version;
         x.base_length = b->length;
         x.all_clean = true;
-        x.torn = x.mended = x.filled = (struct block_stretches){0};
+        x.torn = x.mended = x.filled = (struct block_stretches){};
         x.durable = length;
     }
     if (length < b->length) {
@@ -308,7 +308,7 @@ static int read_back(const struct block *b, uint32_t chunk, void *buffer, uint32
 static int checksum_chunk(struct block_store *s, struct block *b, uint32_t chunk, void *buffer,
                           struct block_batch *batch)
 {
-    struct block_units u = {0};
+    struct block_units u = {};
     struct block_row_chunk row = {.state = BLOCK_CHUNK_CHECKSUMMED, .block_version = b->version};
     row.length = block_chunk_length(b, chunk);
     row.pages = (uint16_t)block_pages(b->length, chunk);
@@ -377,7 +377,7 @@ static int checksum_chunks(struct block_store *s, struct block *b)
     b->durable = b->length;
     b->in_file = checksummed.in_file;
     b->mended = b->torn;
-    b->filled = (struct block_stretches){0};
+    b->filled = (struct block_stretches){};
     b->unsaved = b->watched = false;
     block_await_round(s, b);
     if (delta > 0) /* earlier releases accounted too little space for a chunk that grew by fallocate(2) */

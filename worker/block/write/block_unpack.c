@@ -14,7 +14,7 @@
 int block_unpack_read(struct block_store *s, struct block *b, void *data)
 {
     assert(b->busy && b->packed);
-    struct block_units u = {0};
+    struct block_units u = {};
     size_t n = 0;
     int r = block_file_use(s, b->file);
     if (r == 0) {
@@ -32,7 +32,7 @@ int block_unpack_read(struct block_store *s, struct block *b, void *data)
 static int copy_chunk(struct block_store *s, const struct block *b, const void *data, struct block_file *to,
                       struct block_batch *batch)
 {
-    struct block_units u = {0};
+    struct block_units u = {};
     uint64_t checksum_seq;
     int r = block_size_fill(s, to, data, b->length, 0);
     if (r < 0)

@@ -37,10 +37,10 @@ static PyObject *blank_filled(PyObject *self, PyObject *args)
     return n >= PyBytes_Size(bytes) ? Py_NewRef(bytes) : PyBytes_FromStringAndSize(PyBytes_AsString(bytes), n);
 }
 
-static PyMethodDef blank_methods[] = {{"filled", blank_filled, METH_VARARGS}, {0}};
+static PyMethodDef blank_methods[] = {{"filled", blank_filled, METH_VARARGS}, {}};
 static PyType_Slot blank_slots[] = {{Py_tp_new, blank_new},
                                     {Py_tp_dealloc, blank_free},
                                     {Py_bf_getbuffer, blank_buffer},
                                     {Py_tp_methods, blank_methods},
-                                    {0}};
+                                    {}};
 PyType_Spec blank_spec = {"curvine._native.Blank", sizeof(struct blank), 0, 0, blank_slots};

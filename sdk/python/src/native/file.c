@@ -124,6 +124,6 @@ static PyMethodDef file_methods[] = {{"close_later", file_close_later, METH_NOAR
                                      {"size", file_size, METH_NOARGS},
                                      {"readinto_at_hand", file_readinto_at_hand, METH_VARARGS},
                                      {"read_at_hand", file_read_at_hand, METH_VARARGS},
-                                     {0}};
-static PyType_Slot file_slots[] = {{Py_tp_dealloc, file_free}, {Py_tp_methods, file_methods}, {0}};
+                                     {}};
+static PyType_Slot file_slots[] = {{Py_tp_dealloc, file_free}, {Py_tp_methods, file_methods}, {}};
 PyType_Spec file_spec = {"curvine._native.File", sizeof(struct file), 0, Py_TPFLAGS_DISALLOW_INSTANTIATION, file_slots};

@@ -10,7 +10,7 @@ bool parse_options(PyObject *args, struct curvine_options *o)
 
 static PyObject *handle_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
-    struct curvine_options o = {0};
+    struct curvine_options o = {};
     if (!parse_options(args, &o))
         return NULL;
     struct handle *h = (struct handle *)PyType_GenericAlloc(type, 0);
@@ -75,7 +75,7 @@ static PyObject *handle_counters(PyObject *self, PyObject *unused)
                          c.name_misses, c.master_requests, c.errors);
 }
 
-static PyMethodDef handle_methods[] = {{"counters", handle_counters, METH_NOARGS}, {0}};
+static PyMethodDef handle_methods[] = {{"counters", handle_counters, METH_NOARGS}, {}};
 static PyType_Slot handle_slots[] = {
-    {Py_tp_new, handle_new}, {Py_tp_dealloc, handle_free}, {Py_tp_methods, handle_methods}, {0}};
+    {Py_tp_new, handle_new}, {Py_tp_dealloc, handle_free}, {Py_tp_methods, handle_methods}, {}};
 PyType_Spec handle_spec = {"curvine._native.Handle", sizeof(struct handle), 0, 0, handle_slots};

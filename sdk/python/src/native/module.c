@@ -44,7 +44,7 @@ static PyObject *memory_file(PyObject *self, PyObject *unused)
     return fd < 0 ? fail(-errno) : PyLong_FromLong(fd);
 }
 
-static PyMethodDef functions[] = {{"memory_file", memory_file, METH_NOARGS}, {"mount_path", mount_path, METH_O}, {0}};
+static PyMethodDef functions[] = {{"memory_file", memory_file, METH_NOARGS}, {"mount_path", mount_path, METH_O}, {}};
 static PyModuleDef definition = {PyModuleDef_HEAD_INIT, .m_name = "curvine._native", .m_size = -1,
                                  .m_methods = functions};
 

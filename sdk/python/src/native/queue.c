@@ -60,7 +60,7 @@ static PyObject *queue_take(PyObject *self, PyObject *wait)
 }
 
 static PyMethodDef queue_methods[] = {
-    {"fileno", queue_fileno, METH_NOARGS}, {"submit", queue_submit, METH_VARARGS}, {"take", queue_take, METH_O}, {0}};
+    {"fileno", queue_fileno, METH_NOARGS}, {"submit", queue_submit, METH_VARARGS}, {"take", queue_take, METH_O}, {}};
 static PyType_Slot queue_slots[] = {
-    {Py_tp_new, queue_new}, {Py_tp_dealloc, queue_free}, {Py_tp_methods, queue_methods}, {0}};
+    {Py_tp_new, queue_new}, {Py_tp_dealloc, queue_free}, {Py_tp_methods, queue_methods}, {}};
 PyType_Spec queue_spec = {"curvine._native.Queue", sizeof(struct queue), 0, 0, queue_slots};

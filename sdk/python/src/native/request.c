@@ -264,10 +264,10 @@ static PyMethodDef request_methods[] = {{"run", request_run, METH_NOARGS},
                                         {"data", request_data, METH_NOARGS},
                                         {"attr", request_attr, METH_NOARGS},
                                         {"page", request_page, METH_NOARGS},
-                                        {0}};
-static PyMemberDef request_members[] = {{"file", T_OBJECT_EX, offsetof(struct request, file), READONLY}, {0}};
-static PyGetSetDef request_getters[] = {{"path", request_path}, {0}};
+                                        {}};
+static PyMemberDef request_members[] = {{"file", T_OBJECT_EX, offsetof(struct request, file), READONLY}, {}};
+static PyGetSetDef request_getters[] = {{"path", request_path}, {}};
 static PyType_Slot request_slots[] = {{Py_tp_new, request_new},         {Py_tp_dealloc, request_free},
                                       {Py_tp_methods, request_methods}, {Py_tp_members, request_members},
-                                      {Py_tp_getset, request_getters},  {0}};
+                                      {Py_tp_getset, request_getters},  {}};
 PyType_Spec request_spec = {"curvine._native.Request", sizeof(struct request), 0, 0, request_slots};

@@ -16,7 +16,7 @@ struct object {
 
 static PyObject *urls_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
-    struct curvine_options o = {0};
+    struct curvine_options o = {};
     struct urls *u = parse_options(args, &o) ? (struct urls *)PyType_GenericAlloc(type, 0) : NULL;
     int r = u ? curvine_urls_open(&o, sizeof(o), NULL, &u->urls) : 0;
     if (r == 0)
@@ -57,7 +57,7 @@ static PyObject *urls_below(PyObject *self, PyObject *args)
 static PyObject *urls_open(PyObject *self, PyObject *args)
 {
     struct curvine_identity id;
-    struct curvine_caller caller = {0};
+    struct curvine_caller caller = {};
     const char *path;
     struct object *o = (struct object *)PyType_GenericAlloc(object_type, 0);
     if (!o)
@@ -79,7 +79,7 @@ static PyObject *urls_open(PyObject *self, PyObject *args)
 /* The paths end with a zero byte each, and there is one for each sample. */
 static PyObject *urls_fill_tickets(PyObject *self, PyObject *args)
 {
-    struct curvine_caller caller = {0};
+    struct curvine_caller caller = {};
     Py_buffer paths, samples, tickets;
     if (!PyArg_ParseTuple(args, "y*w*w*", &paths, &samples, &tickets))
         return NULL;
@@ -132,11 +132,11 @@ static PyObject *object_read(PyObject *self, PyObject *args)
 static PyMethodDef urls_methods[] = {
     {"route", urls_route, METH_VARARGS},      {"below", urls_below, METH_VARARGS},
     {"open", urls_open, METH_VARARGS},        {"fill_tickets", urls_fill_tickets, METH_VARARGS},
-    {"counters", urls_counters, METH_NOARGS}, {0}};
+    {"counters", urls_counters, METH_NOARGS}, {}};
 static PyType_Slot urls_slots[] = {
-    {Py_tp_new, urls_new}, {Py_tp_dealloc, urls_free}, {Py_tp_methods, urls_methods}, {0}};
-static PyMethodDef object_methods[] = {{"read", object_read, METH_VARARGS}, {0}};
-static PyType_Slot object_slots[] = {{Py_tp_dealloc, object_close}, {Py_tp_methods, object_methods}, {0}};
+    {Py_tp_new, urls_new}, {Py_tp_dealloc, urls_free}, {Py_tp_methods, urls_methods}, {}};
+static PyMethodDef object_methods[] = {{"read", object_read, METH_VARARGS}, {}};
+static PyType_Slot object_slots[] = {{Py_tp_dealloc, object_close}, {Py_tp_methods, object_methods}, {}};
 PyType_Spec urls_spec = {"curvine._native.Urls", sizeof(struct urls), 0, 0, urls_slots};
 PyType_Spec object_spec = {"curvine._native.Object", sizeof(struct object), 0, Py_TPFLAGS_DISALLOW_INSTANTIATION,
                            object_slots};

@@ -69,7 +69,7 @@ static struct curvine_caller copy_caller(JNIEnv *env, struct copies *c, jintArra
     jsize n = JNI(GetArrayLength, ids);
     uint32_t *p = copies_add(c, (size_t)n * sizeof(*p));
     if (!p)
-        return (struct curvine_caller){0};
+        return (struct curvine_caller){};
     if (!pid)
         pid = (uint32_t)getpid();
     JNI(GetIntArrayRegion, ids, 0, n, (jint *)p);
@@ -300,7 +300,7 @@ NATIVE(jint, treeSize, jlong cv, jintArray ids, jbyteArray path, jlongArray ret)
     struct copies c = {.count = 0};
     const struct curvine_caller caller = copy_caller(env, &c, ids);
     const char *text = copy_bytes(env, &c, path).p;
-    uint64_t sums[3] = {0};
+    uint64_t sums[3] = {};
     int r = c.failed ? -ENOMEM : curvine_tree_size(POINTER(cv), &caller, text, &sums[0], &sums[1], &sums[2]);
     copies_fini(&c);
     JNI(SetLongArrayRegion, ret, 0, 3, (const jlong *)sums);
@@ -541,7 +541,7 @@ static bool find_account(bool is_group, const char *name, uint32_t id, struct ac
     struct passwd user, *found_user = NULL;
     struct group group, *found_group = NULL;
     int r = ERANGE;
-    *ret = (struct account){0};
+    *ret = (struct account){};
     for (size_t n = 16 << 10; r == ERANGE && n <= 256u << 20; n *= 4) {
         free(ret->memory);
         char *p = ret->memory = malloc(n);
@@ -570,7 +570,7 @@ NATIVE(jbyteArray, nameOf, jboolean is_group, jint id)
 NATIVE(jintArray, idsOf, jboolean is_group, jbyteArray name)
 {
     struct copies c = {.count = 0};
-    struct account a = {0};
+    struct account a = {};
     const char *text = copy_bytes(env, &c, name).p;
     int count = (int)sysconf(_SC_NGROUPS_MAX);
     uint32_t *ids = copies_add(&c, ((size_t)count + 2) * sizeof(*ids));
