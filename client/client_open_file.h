@@ -35,11 +35,12 @@ bool client_file_needs_store(const struct curvine_file *file);
  * from the read, which must have returned only this piece. Any thread. */
 void client_piece_touched(struct curvine *cv, void *pin, const struct curvine_piece *piece);
 
-/* True: until this open, nobody had ever truncated the file or changed one of its bytes. False also if the master does not count that. */
+/* True: until this open, nobody had ever truncated the file or changed one of its bytes. False also if the master does
+ * not count that. */
 bool client_file_only_grew(const struct curvine_file *file);
 
-/* As curvine_submit() of a request by inode, if it needs no control loop: it opens, reads or closes a small unchanged object. Then done
- * runs inside this call or on any thread of the library. False: nothing has happened. */
+/* As curvine_submit() of a request by inode, if it needs no control loop: it opens, reads or closes a small unchanged
+ * object. Then done runs inside this call or on any thread of the library. False: nothing has happened. */
 bool client_submit_anywhere(struct curvine *cv, struct curvine_request *q);
 /* Counts of how many light files were opened, and how many of them needed the control loop later. Any thread. */
 struct client_light_counts {

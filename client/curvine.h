@@ -9,20 +9,22 @@
  *      curvine_close(cv);
  *
  * Every operation is a struct curvine_request, by path or by inode number: curvine_submit() starts it and calls back or
- * fills a queue, curvine_run() waits. The functions at the end of this header are short forms that wait. Any thread may use
- * all of them, any number at a time; one library handle holds one session with the cluster. docs/reference/library.md is the guide.
+ * fills a queue, curvine_run() waits. The functions at the end of this header are short forms that wait. Any thread may
+ * use all of them, any number at a time; one library handle holds one session with the cluster.
+ * docs/reference/library.md is the guide.
  *
- * After fork(2), handles, files and queues belong to the parent. In the child their calls fail at once with -CV_FORKED, closing
- * them changes nothing for the parent, and their sockets are closed already. The child may open handles of its own.
+ * After fork(2), handles, files and queues belong to the parent. In the child their calls fail at once with -CV_FORKED,
+ * closing them changes nothing for the parent, and their sockets are closed already. The child may open handles of its
+ * own.
  *
  * Results are 0 (or a count) or a negative code: -errno, or a code of curvine_error.h; curvine_strerror() explains both
- * and curvine_errno() maps to errno. Every call ends, at the latest at its deadline (-CV_DEADLINE, ETIMEDOUT). A change is
- * executed exactly once while the session lives, even if connections and masters fail meanwhile. After a deadline the
- * outcome is unknown: the change may have happened.
+ * and curvine_errno() maps to errno. Every call ends, at the latest at its deadline (-CV_DEADLINE, ETIMEDOUT). A change
+ * is executed exactly once while the session lives, even if connections and masters fail meanwhile. After a deadline
+ * the outcome is unknown: the change may have happened.
  *
- * Programs keep working with later versions of the library without recompiling. So these structs keep their fields, order
- * and size. Two of them can grow: curvine_options at its end (curvine_open_sized()), and curvine_request, where new fields
- * replace its last reserved words.
+ * Programs keep working with later versions of the library without recompiling. So these structs keep their fields,
+ * order and size. Two of them can grow: curvine_options at its end (curvine_open_sized()), and curvine_request, where
+ * new fields replace its last reserved words.
  */
 #ifndef CURVINE_H
 #define CURVINE_H
@@ -52,8 +54,8 @@ struct curvine_options {
      * reads: $CURVINE_CONFIG, the installed one, that of cv local up, $CURVINE_CONF_FILE. */
     const char *config;
     uint64_t features; /* enum curvine_feature */
-    /* The key for a closed cluster: its text ID:SECRET, or a file with that. A file is read again when it changes. Both NULL: $CURVINE_KEY,
-     * $CURVINE_KEY_FILE, or the files that cv finds (docs/operating/security.md). */
+    /* The key for a closed cluster: its text ID:SECRET, or a file with that. A file is read again when it changes. Both
+     * NULL: $CURVINE_KEY, $CURVINE_KEY_FILE, or the files that cv finds (docs/operating/security.md). */
     const char *key, *key_file;
     /* New options are added here, 8 bytes each, so that there is no padding. An option's value 0 keeps the behaviour
      * from before it existed. */
@@ -109,8 +111,9 @@ const char *curvine_version(void); /* the library's version, such as "0.3.0" */
 
 enum curvine_log_level { CURVINE_LOG_ERROR, CURVINE_LOG_WARN, CURVINE_LOG_INFO, CURVINE_LOG_DEBUG };
 
-/* Give the library's log lines up to a level to write(), for all handles of the process; NULL: to stderr, as at the start. write() runs
- * on any thread, also on the library's: it must not block or call the library. A line has no line break. */
+/* Give the library's log lines up to a level to write(), for all handles of the process; NULL: to stderr, as at the
+ * start. write() runs on any thread, also on the library's: it must not block or call the library. A line has no line
+ * break. */
 void curvine_set_log(enum curvine_log_level level, void (*write)(enum curvine_log_level level, const char *line));
 
 /* Totals since the handle was opened. Later versions add fields at the end. */
@@ -202,42 +205,45 @@ enum curvine_op {
     CURVINE_ALLOCATE,
     /* file, offset, flags (enum curvine_whence) -> offset. Errors: -ENXIO: at or after the end, or no data follows. */
     CURVINE_SEEK,
-    /* Take, release or test a lock that counts on all hosts. file, inode2 (the owner: any number but 0), mode (F_RDLCK, F_WRLCK or
-     * F_UNLCK), offset, size (0: up to the end), max (a process id, for others to see), flags (enum curvine_lock_flag)
-     * -> created 1: others have written to the file since our last lock.
-     * RELEASE ends the locks that were taken through its file; FLUSH with inode2 ends the byte-range locks of that owner.
+    /* Take, release or test a lock that counts on all hosts. file, inode2 (the owner: any number but 0), mode (F_RDLCK,
+     * F_WRLCK or F_UNLCK), offset, size (0: up to the end), max (a process id, for others to see), flags (enum
+     * curvine_lock_flag) -> created 1: others have written to the file since our last lock.
+     * RELEASE ends the locks that were taken through its file; FLUSH with inode2 ends the byte-range locks of that
+     * owner.
      * Errors: -EAGAIN another owner holds it; -EDEADLK; -ENOLCK too many; -CV_LOCK_LOST. */
     CURVINE_LOCK,
     /* file, offset, size (0: up to the end), flags (enum curvine_advice). Does not wait for content. */
     CURVINE_ADVISE,
     /* Open, read and close. path, offset, length, buffer -> result: bytes read; attr */
     CURVINE_GET,
-    /* Sync a file that was made with CURVINE_UNNAMED, and give it its name: readers find all of it or what was there before.
-     * file, path, flags (enum curvine_condition), if_inode, if_version -> attr. The file stays open.
+    /* Sync a file that was made with CURVINE_UNNAMED, and give it its name: readers find all of it or what was there
+     * before. file, path, flags (enum curvine_condition), if_inode, if_version -> attr. The file stays open.
      * Errors: -EEXIST, -CV_CONFLICT the condition is not met; -EXDEV the path is in another attachment; -EISDIR. */
     CURVINE_PUBLISH,
-    /* As UNLINK or RMDIR, if the name still has if_inode and if_version. Errors: -CV_CONFLICT it has not; -EOPNOTSUPP for
-     * a directory below cv mount --rw. */
+    /* As UNLINK or RMDIR, if the name still has if_inode and if_version. Errors: -CV_CONFLICT it has not; -EOPNOTSUPP
+     * for a directory below cv mount --rw. */
     CURVINE_UNLINK_SAME,
     /* Remove the next few hundred names below a directory, each as UNLINK or RMDIR would. inode -> end (it is empty;
      * otherwise repeat the request); without a path also offset (how many). After an error, remove the rest name by
      * name: that tells which name has the error, and it also works where this does not (-EOPNOTSUPP below cv mount
      * --rw; -ELOOP deeper than 128 levels). */
     CURVINE_REMOVE_BELOW,
-    /* May this name be removed with all below it? It changes nothing, and does not check the permissions of deeper directories.
-     * inode, name -> attr. Errors: those of UNLINK and RMDIR; -EBUSY an attachment begins at or below it. */
+    /* May this name be removed with all below it? It changes nothing, and does not check the permissions of deeper
+     * directories. inode, name -> attr. Errors: those of UNLINK and RMDIR; -EBUSY an attachment begins at or below
+     * it. */
     CURVINE_REMOVE_CHECK,
     CURVINE_OP_COUNT
 };
 
 enum curvine_list_flag {
     CURVINE_LIST_ATTRS = 1,
-    /* With attributes, and size 0 or at least 1024. data has a text for each entry, each with a zero at its end: the ETag of the
-     * file's object in the bucket. It is empty if the master knows none, or the file has unsaved changes. */
+    /* With attributes, and size 0 or at least 1024. data has a text for each entry, each with a zero at its end: the
+     * ETag of the file's object in the bucket. It is empty if the master knows none, or the file has unsaved
+     * changes. */
     CURVINE_LIST_TAGS = 2,
-    /* With attributes, for a first page: only the names with a prefix are wanted, which may spare the listing of a large directory
-     * in its bucket. name is the prefix with its last byte lowered by one, filled up to 255 bytes with 0xff. Other names may
-     * follow those, and `end` may only mean that no more have the prefix. */
+    /* With attributes, for a first page: only the names with a prefix are wanted, which may spare the listing of a
+     * large directory in its bucket. name is the prefix with its last byte lowered by one, filled up to 255 bytes with
+     * 0xff. Other names may follow those, and `end` may only mean that no more have the prefix. */
     CURVINE_LIST_PREFIX = 4,
 };
 
@@ -258,10 +264,10 @@ enum curvine_condition {
     CURVINE_IF_NOT_FOUND = 3,
 };
 
-/* Paths are absolute in the namespace ("/data/x") and may contain ".", ".." and repeated '/'. Symlinks within a path are
- * followed (at most 40: -ELOOP), one at its end only with CURVINE_FOLLOW. OPEN, CREATE and GET follow that one, too, unless
- * their flags have O_NOFOLLOW. ":/data/x", "cv://data/x" and "cv:///data/x" mean "/data/x", except in a symlink's
- * target. */
+/* Paths are absolute in the namespace ("/data/x") and may contain ".", ".." and repeated '/'. Symlinks within a path
+ * are followed (at most 40: -ELOOP), one at its end only with CURVINE_FOLLOW. OPEN, CREATE and GET follow that one,
+ * too, unless their flags have O_NOFOLLOW. ":/data/x", "cv://data/x" and "cv:///data/x" mean "/data/x", except in a
+ * symlink's target. */
 enum curvine_path_flag {
     CURVINE_FOLLOW = 1,
     CURVINE_NO_SYMLINKS = 2, /* fail with -ELOOP instead of following a symlink */
@@ -301,8 +307,8 @@ enum curvine_how {
  * either. */
 enum curvine_whence { CURVINE_SEEK_DATA = 3, CURVINE_SEEK_HOLE = 4 };
 
-/* A flag of OPEN, with O_RDONLY. All reads give one state of the file, and what is appended to it. After an overwrite or a
- * truncation they fail with CV_FILE_CHANGED (ESTALE). GET always reads like this. */
+/* A flag of OPEN, with O_RDONLY. All reads give one state of the file, and what is appended to it. After an overwrite
+ * or a truncation they fail with CV_FILE_CHANGED (ESTALE). GET always reads like this. */
 enum curvine_open_flag { CURVINE_ONE_STATE = 0x10000000 };
 
 /* Where a WRITE goes. The kernel needs the last two: mmap write-back uses its own offset, even on an O_APPEND file, and
@@ -338,8 +344,8 @@ struct curvine_dirent {
     struct curvine_attr attr;
 };
 
-/* One operation. The caller owns the memory and keeps it until done has run. Everything is zero except what the operation
- * reads. What inputs point at may be freed when curvine_submit() returns. */
+/* One operation. The caller owns the memory and keeps it until done has run. Everything is zero except what the
+ * operation reads. What inputs point at may be freed when curvine_submit() returns. */
 struct curvine_request {
     enum curvine_op op;
     const struct curvine_caller *caller; /* NULL: this process's effective ids, without supplementary groups */
@@ -387,9 +393,9 @@ struct curvine_request {
 /* Start a request. Never fails, and done never runs inside this call, except with -CV_FORKED. */
 void curvine_submit(struct curvine *cv, struct curvine_request *request);
 
-/* End a request early: done runs soon, with -ECANCELED unless the result was faster. A change may have happened. A request
- * that has ended is ignored, but its memory must still be there, and no other thread may be overwriting it. Any thread, also inside a
- * done function. Elsewhere it waits for the library's thread, so hold no lock that done takes. */
+/* End a request early: done runs soon, with -ECANCELED unless the result was faster. A change may have happened. A
+ * request that has ended is ignored, but its memory must still be there, and no other thread may be overwriting it. Any
+ * thread, also inside a done function. Elsewhere it waits for the library's thread, so hold no lock that done takes. */
 void curvine_cancel(struct curvine *cv, struct curvine_request *request);
 
 /* Submit and wait; returns request->result. Sets done and user. Copies data, rest and entries; free them with
@@ -407,15 +413,15 @@ void curvine_queue_free(struct curvine_queue *queue); /* no request in flight ma
 /* An eventfd that is readable while the queue is not empty. Only poll it: the queue reads and closes it. */
 int curvine_queue_fd(const struct curvine_queue *queue);
 
-/* Take up to max ended requests, oldest first, and return how many. Waits up to timeout_ms for the first; -1: without end.
- * Their data, rest and entries are copies: free them with curvine_request_free(). Errors: -EINTR a signal came. */
+/* Take up to max ended requests, oldest first, and return how many. Waits up to timeout_ms for the first; -1: without
+ * end. Their data, rest and entries are copies: free them with curvine_request_free(). Errors: -EINTR a signal came. */
 int curvine_queue_take(struct curvine_queue *queue, struct curvine_request **ret, unsigned max, int timeout_ms);
 
 /* ---- open files ------------------------------------------------------------------------------------------------- */
 
-/* An open file, made by CURVINE_OPEN and CURVINE_CREATE of a regular file. Any thread. All open files of one inode in one
- * library handle share its content: what one wrote, another reads at once. The master learns size and mtime with FSYNC, FLUSH,
- * RELEASE, and at least every second. */
+/* An open file, made by CURVINE_OPEN and CURVINE_CREATE of a regular file. Any thread. All open files of one inode in
+ * one library handle share its content: what one wrote, another reads at once. The master learns size and mtime with
+ * FSYNC, FLUSH, RELEASE, and at least every second. */
 
 /* A part of the content, to be read in place without a copy: in memory (p), in a file (fd), in a mapped file (p and
  * fd), or zeros (p NULL, fd -1). If the disk fails or the file is truncated, reading a mapping gives SIGBUS, or zeros
@@ -427,8 +433,8 @@ struct curvine_piece {
     uint32_t n;
 };
 
-/* Like CURVINE_READ, for content on this host: fills up to max pieces and returns the bytes they cover, 0 at the end of the
- * file. Never waits for a server. Outside of read-only attachments it may copy, and so wait for a disk. Call
+/* Like CURVINE_READ, for content on this host: fills up to max pieces and returns the bytes they cover, 0 at the end of
+ * the file. Never waits for a server. Outside of read-only attachments it may copy, and so wait for a disk. Call
  * curvine_pieces_done() with *ret_pin after the last use of the pieces. Errors: -EAGAIN: use CURVINE_READ. */
 int64_t curvine_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
                             unsigned max, unsigned *ret_count, void **ret_pin);
@@ -440,10 +446,11 @@ struct curvine_extent {
     int fd; /* a descriptor of the worker's file, with O_DIRECT if its file system allows that */
 };
 
-/* For readers such as cuFile and NIXL: bring a file into the cache of this host, verify it, and return the number of its extents. The
- * array and the descriptors are the library's, and stay valid until the file is closed, also if it is evicted. Nothing checks later reads.
- * Errors: -EOPNOTSUPP its attachment is not read-only, it has less than 1 MiB, or the worker gives no descriptors; -CV_NO_WORKER
- * none runs on this host; -CV_NO_SPACE it does not fit there. */
+/* For readers such as cuFile and NIXL: bring a file into the cache of this host, verify it, and return the number of
+ * its extents. The array and the descriptors are the library's, and stay valid until the file is closed, also if it is
+ * evicted. Nothing checks later reads.
+ * Errors: -EOPNOTSUPP its attachment is not read-only, it has less than 1 MiB, or the worker gives no descriptors;
+ * -CV_NO_WORKER none runs on this host; -CV_NO_SPACE it does not fit there. */
 int curvine_extents(struct curvine_file *file, const struct curvine_extent **ret);
 
 uint64_t curvine_file_inode(const struct curvine_file *file);
@@ -466,8 +473,9 @@ int curvine_sync(struct curvine *cv, const char *directory); /* fsync of a direc
 /* Close a file; NULL is fine. Returns the first write error that was not reported yet. */
 int curvine_file_close(struct curvine_file *file);
 
-/* Copy n bytes (0: up to the end of the source) through this process, and return how many; fewer only at the end of the source. After an
- * error, a part may be copied. Errors: -EINVAL the ranges overlap in one file, or the target was opened with O_APPEND. */
+/* Copy n bytes (0: up to the end of the source) through this process, and return how many; fewer only at the end of the
+ * source. After an error, a part may be copied. Errors: -EINVAL the ranges overlap in one file, or the target was
+ * opened with O_APPEND. */
 int64_t curvine_copy_range(struct curvine_file *from, uint64_t from_offset, struct curvine_file *to, uint64_t to_offset,
                            uint64_t n);
 
@@ -476,9 +484,9 @@ int curvine_file_open_unnamed(struct curvine *cv, const char *path, uint32_t mod
 int curvine_publish(struct curvine_file *file, const char *path, enum curvine_condition condition,
                     const struct curvine_attr *same);
 
-/* Call each() for the blocks that overlap a range (n 0: up to the end), in order, with the hosts whose workers have the block or
- * would cache it. It goes by what the master knows. Holes and files that the master stores itself (up to 4 KiB) have no blocks.
- * A negative result of each() ends the call and is returned. */
+/* Call each() for the blocks that overlap a range (n 0: up to the end), in order, with the hosts whose workers have the
+ * block or would cache it. It goes by what the master knows. Holes and files that the master stores itself (up to 4
+ * KiB) have no blocks. A negative result of each() ends the call and is returned. */
 int curvine_hosts(struct curvine_file *file, uint64_t offset, uint64_t n,
                   int (*each)(uint64_t offset, uint64_t n, const char *const *hosts, unsigned count, void *arg),
                   void *arg);
@@ -488,8 +496,9 @@ int curvine_hosts(struct curvine_file *file, uint64_t offset, uint64_t n,
 /* These act as this process's user. flags: CURVINE_FOLLOW, CURVINE_NO_SYMLINKS. For another caller, extended
  * attributes, access, statfs and mknod, give curvine_run() a request with a path. */
 
-/* If an absolute path of this host lies at or below a Curvine mount, write its path in the namespace to out, and return 1;
- * otherwise 0. It looks only at the table of mounts, so it follows no symlink and never waits. Errors: -ENAMETOOLONG. */
+/* If an absolute path of this host lies at or below a Curvine mount, write its path in the namespace to out, and return
+ * 1; otherwise 0. It looks only at the table of mounts, so it follows no symlink and never waits. Errors:
+ * -ENAMETOOLONG. */
 int curvine_mount_path(const char *path, char *out, size_t size);
 
 /* Find an inode; attr may be NULL. */
@@ -518,8 +527,8 @@ int curvine_utimens(struct curvine *cv, const char *path, uint64_t atime_ns, uin
 /* Read a symlink into out (size bytes with the final zero). Errors: -ENAMETOOLONG. */
 int curvine_readlink(struct curvine *cv, const char *path, char *out, size_t size);
 
-/* Call each() for every entry of a directory, sorted by name (bytewise), with attributes. A negative result of each() ends
- * the listing and is returned. Memory does not grow with the directory. */
+/* Call each() for every entry of a directory, sorted by name (bytewise), with attributes. A negative result of each()
+ * ends the listing and is returned. Memory does not grow with the directory. */
 int curvine_list(struct curvine *cv, uint64_t inode, int (*each)(const struct curvine_dirent *entry, void *arg),
                  void *arg);
 
@@ -528,7 +537,8 @@ int curvine_list(struct curvine *cv, uint64_t inode, int (*each)(const struct cu
 int curvine_list_path(struct curvine *cv, const struct curvine_caller *caller, const char *path, const char *after,
                       int (*each)(const struct curvine_dirent *entry, void *arg), void *arg);
 
-/* Open, read and close. Returns the bytes read, less than n only at the end of the file. n: up to 1 GiB. ret_attr may be NULL. */
+/* Open, read and close. Returns the bytes read, less than n only at the end of the file. n: up to 1 GiB. ret_attr may
+ * be NULL. */
 int64_t curvine_get(struct curvine *cv, const char *path, void *p, size_t n, uint64_t offset,
                     struct curvine_attr *ret_attr);
 
@@ -536,7 +546,8 @@ int64_t curvine_get(struct curvine *cv, const char *path, void *p, size_t n, uin
  * Errors: -EBUSY the path is "/", or an attachment begins at or below it: then nothing is removed. */
 int curvine_remove_tree(struct curvine *cv, const struct curvine_caller *caller, const char *path);
 
-/* Count a name and all below it. Files are whatever is no directory; each name of a file counts. Results may be NULL. */
+/* Count a name and all below it. Files are whatever is no directory; each name of a file counts. Results may be
+ * NULL. */
 int curvine_tree_size(struct curvine *cv, const struct curvine_caller *caller, const char *path, uint64_t *ret_files,
                       uint64_t *ret_directories, uint64_t *ret_bytes);
 

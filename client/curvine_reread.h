@@ -7,8 +7,8 @@
 
 #include <stdint.h>
 
-/* Keep a file of up to 64 KiB in memory once it was read whole twice, as the kernel does for a mount. Each GET still opens the file, so it
- * sees every change. Such files take up to half of memory_bytes, in addition. */
+/* Keep a file of up to 64 KiB in memory once it was read whole twice, as the kernel does for a mount. Each GET still
+ * opens the file, so it sees every change. Such files take up to half of memory_bytes, in addition. */
 #define CURVINE_KEEP_SMALL 0x40000000
 
 /*

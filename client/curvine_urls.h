@@ -23,9 +23,10 @@ extern "C" {
 struct curvine_urls;
 struct curvine_object;
 
-/* Connects in the background. options may be NULL. Their timeout_ms is how long a call waits for a silent cluster; 0: 1800.
- * fallback_urls says what is never attached in mode fs, for as long as the cluster has not said it: "all", "none", or URLs with commas
- * between. NULL: $CURVINE_FALLBACK_URLS, or else none. Errors: -EINVAL it is none of these. */
+/* Connects in the background. options may be NULL. Their timeout_ms is how long a call waits for a silent cluster; 0:
+ * 1800. fallback_urls says what is never attached in mode fs, for as long as the cluster has not said it: "all",
+ * "none", or URLs with commas between. NULL: $CURVINE_FALLBACK_URLS, or else none. Errors: -EINVAL it is none of
+ * these. */
 int curvine_urls_open(const struct curvine_options *options, size_t options_size, const char *fallback_urls,
                       struct curvine_urls **ret);
 void curvine_urls_close(struct curvine_urls *urls); /* close its objects first; NULL is fine */
@@ -98,7 +99,8 @@ struct curvine_url_counters {
 };
 int curvine_urls_get_counters(struct curvine_urls *urls, struct curvine_url_counters *ret, size_t size);
 
-/* Call each() for the attachments that this handle may see. Scratch space has an empty url. A negative result ends the call. */
+/* Call each() for the attachments that this handle may see. Scratch space has an empty url. A negative result ends the
+ * call. */
 int curvine_attachments(struct curvine *cv, int (*each)(const char *path, const char *url, void *arg), void *arg);
 
 /* curvine_hosts() for the files of 16 MiB or more in a directory, whose names sort after `after` and up to `last`.

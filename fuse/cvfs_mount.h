@@ -23,7 +23,8 @@ struct cvfs_mount_options {
     const struct option_list *options; /* the entries of fuse.mount_options */
 };
 
-/* If the mount point is /dev/fd/N, another program has mounted, and N is its descriptor of /dev/fuse. Returns N, or -1. */
+/* If the mount point is /dev/fd/N, another program has mounted, and N is its descriptor of /dev/fuse. Returns N, or
+ * -1. */
 int cvfs_mount_given_fd(const char *point);
 /* Checks that we can serve a descriptor that another program has mounted with these options, and logs why not. Errors:
  * -EBADF, -EINVAL. */
@@ -52,8 +53,10 @@ const char *cvfs_mount_point(const struct cvfs_mount *m); /* returns an absolute
 /* Sets how far the kernel reads ahead, instead of 128 KiB. Only root can, and only after the response to INIT. */
 void cvfs_mount_read_ahead(const struct cvfs_mount *m, uint32_t bytes);
 
-/* Make the kernel's file system read-only or writable, also for its bind mounts. A mount with the option ro stays read-only. Any thread.
- * Errors: -EPERM only root can; -ENOSYS before Linux 5.2; -EXDEV the mount point leads elsewhere; -EBUSY a file is open for writing. */
+/* Make the kernel's file system read-only or writable, also for its bind mounts. A mount with the option ro stays
+ * read-only. Any thread.
+ * Errors: -EPERM only root can; -ENOSYS before Linux 5.2; -EXDEV the mount point leads elsewhere; -EBUSY a file is open
+ * for writing. */
 int cvfs_mount_set_read_only(const struct cvfs_mount *m, bool read_only);
 
 /* Leaves the mount dead in its place, so that nobody writes into the directory below it. Any thread. */

@@ -54,7 +54,8 @@ struct cvfs_handle_row {
     struct resume_file file;
 };
 
-/* A request that has left its slot: a SETLKW, or a SETLK or WRITE that is done and waits until the kernel has dropped its pages. */
+/* A request that has left its slot: a SETLKW, or a SETLK or WRITE that is done and waits until the kernel has dropped
+ * its pages. */
 struct cvfs_waiter_row {
     _Atomic uint64_t unique; /* the kernel's number of the request; 0: the row is free */
     struct fuse_in_header in;

@@ -347,7 +347,8 @@ struct meta_fence {
 /* A request in progress. The daemon pools them: meta_request_init() once, and meta_request_reset() between uses, which
  * keeps the buffers. The message borrows from its encoded body, which must stay valid while the request runs. */
 struct meta_request {
-    /* --- The daemon reads the following fields. It may change `caller` before the first meta_prepare() or meta_read(). */
+    /* --- The daemon reads the following fields. It may change `caller` before the first meta_prepare() or
+     * meta_read(). */
     uint16_t type;    /* MSG_* ; 0: an inner operation */
     uint8_t op_class; /* enum meta_class */
     /*
@@ -610,10 +611,12 @@ struct meta_trash_bytes {
 };
 struct meta_trash_bytes meta_trash_bytes(const struct meta *m);
 
-/* Call this every second while leading. meta_next_inner() then expires the trash, and frees wanted_bytes from it. [W] */
+/* Call this every second while leading. meta_next_inner() then expires the trash, and frees wanted_bytes from it.
+ * [W] */
 void meta_trash_tick(struct meta *m, uint64_t wall_ns, uint64_t wanted_bytes);
 
-/* Call this every second while leading. meta_next_inner() then purges the files that were kept for the readers of catalogs. [W] */
+/* Call this every second while leading. meta_next_inner() then purges the files that were kept for the readers of
+ * catalogs. [W] */
 void meta_catalog_tick(struct meta *m, uint64_t wall_ns);
 
 /*
@@ -685,7 +688,8 @@ uint64_t meta_batch_last_committed(const struct meta *m); /* [R] */
 /* Side effects of a commit. The core only reports them, and the daemon acts. */
 enum meta_effect_kind {
     META_EFFECT_PURGED = 1, /* The inode is deleted. `a` is 1 if workers may have blocks of it to delete. */
-    /* The inode was truncated to the size `a`. Data beyond that, up to `epoch`, may be deleted. Epoch 0: never written. */
+    /* The inode was truncated to the size `a`. Data beyond that, up to `epoch`, may be deleted. Epoch 0: never
+     * written. */
     META_EFFECT_TRUNCATED,
     META_EFFECT_ORPHANED,  /* inode lost its last name */
     META_EFFECT_SAVED,     /* the store has the inode's written blocks; a: its new base_version */

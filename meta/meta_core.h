@@ -210,7 +210,8 @@ struct meta {
     struct fresh guessed;
     struct fresh took;      /* directories whose listing takes long, with its duration in place of a time */
     struct fresh conflicts; /* when a close or fsync first reported a file's write conflict (rw_conflict.c) */
-    /* With --rw (writeback_rewrite.h): when a reader last opened or closed a file, or a file was created in a directory. */
+    /* With --rw (writeback_rewrite.h): when a reader last opened or closed a file, or a file was created in a
+     * directory. */
     struct fresh opened;
     /* Inodes with a similar hash share a slot. Readers write it under the shared lock. */
     struct rewrite_slot {

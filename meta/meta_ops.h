@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The requests that the namespace serves: OP(message, class, slot). class: enum meta_class. slot says whether a request takes a slot of
- * its session, so that it executes only once:
+ * The requests that the namespace serves: OP(message, class, slot). class: enum meta_class. slot says whether a request
+ * takes a slot of its session, so that it executes only once:
  *
  *      FREE        never                  ONCE_MAYBE  if it brings a sequence
  *      ONCE        always                 ONCE_ADMIN  if it brings a session; without one, a repetition may get an error

@@ -83,7 +83,8 @@ bool meta_path_inode(const struct meta *m, uint64_t id, struct meta_inode *ret)
     return id && resident(&m->tree, id, ret);
 }
 
-/* Has the inode this path as its key in the store? A renamed directory keeps its old key until write-back has moved it. */
+/* Has the inode this path as its key in the store? A renamed directory keeps its old key until write-back has moved
+ * it. */
 static bool is_at_key(const struct meta_inode *i, struct text path, struct text name)
 {
     const struct text at = i->ufs_at;

@@ -28,7 +28,8 @@ bool meta_path_inode(const struct meta *m, uint64_t id, struct meta_inode *ret);
 bool meta_path_find(const struct meta *m, uint32_t attachment, struct text path, struct meta_inode *ret);
 /* The name of any file below *dir, which becomes that file's directory. Empty: none was found. */
 struct text meta_path_any_file(const struct meta *m, struct meta_inode *dir);
-/* If *dir has only subdirectories, and only one of them has names, descends into that. Returns whether it has done so. */
+/* If *dir has only subdirectories, and only one of them has names, descends into that. Returns whether it has done
+ * so. */
 bool meta_path_only_directory(const struct meta *m, struct meta_inode *dir);
 /* Has this directory subdirectories, is its whole tree listed, and has that tree fewer than `names` names? */
 bool meta_path_is_small_tree(const struct meta *m, uint64_t directory, uint32_t names);

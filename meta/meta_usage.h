@@ -72,7 +72,8 @@ struct meta_charge usage_charge(const struct meta_inode *i);
  */
 void usage_book(struct meta *m, struct meta_inode *i, bool removed);
 
-/* These functions need put_reserve() first. If memory runs out they stop the node, because rows have changed already. */
+/* These functions need put_reserve() first. If memory runs out they stop the node, because rows have changed
+ * already. */
 struct quota *quota_add(struct meta *m, uint64_t id, const struct meta_quota_row *row);
 void quota_changed(struct meta *m, struct quota *q);
 void quota_move(struct meta *m, struct quota *q, uint64_t parent);

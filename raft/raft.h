@@ -191,8 +191,8 @@ size_t raft_message_encode(const struct raft_message *m, uint8_t out[RAFT_MESSAG
 
 void raft_entry_header_encode(const struct raft_entry *e, uint8_t out[RAFT_ENTRY_HEADER_SIZE]);
 
-/* Decode a whole message of n bytes; entries (an array of RAFT_APPEND_ENTRIES_MAX) receive an APPEND's, whose data borrow
- * from p. Never reads beyond p + n; unknown later fields are skipped, missing ones are 0.
+/* Decode a whole message of n bytes; entries (an array of RAFT_APPEND_ENTRIES_MAX) receive an APPEND's, whose data
+ * borrow from p. Never reads beyond p + n; unknown later fields are skipped, missing ones are 0.
  * Errors: -CV_BAD_MESSAGE truncated, over a limit, bytes left over, or values no sender writes (index overflow,
  * decreasing terms, unknown entry type); -CV_UNKNOWN_MESSAGE. */
 [[nodiscard]] int raft_message_decode(const uint8_t *p, size_t n, struct raft_entry *entries, struct raft_message *ret);

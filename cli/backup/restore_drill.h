@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv restore --drill restores a backup into a scratch directory, reads every row of the result, and deletes it. It starts no daemon,
- * so nothing can reach a worker or an attached bucket.
+ * cv restore --drill restores a backup into a scratch directory, reads every row of the result, and deletes it. It
+ * starts no daemon, so nothing can reach a worker or an attached bucket.
  */
 #pragma once
 

@@ -228,7 +228,8 @@ static void found_damaged(struct cluster_survey *l, const struct master_says *m,
                            : "no other master has these names, so see: cv help restore");
 }
 
-/* Returns what a command that formats a directory needs in this cluster. Without it, the daemon would wait for a key. */
+/* Returns what a command that formats a directory needs in this cluster. Without it, the daemon would wait for a
+ * key. */
 static const char *open_flag(const struct cluster_survey *l)
 {
     return l->view.leader && l->view.leader->response.access <= ACCESS_OPEN ? " --open" : "";

@@ -35,7 +35,8 @@ bool cluster_problem_counts(const struct cluster_problem *p);
 /* Returns the worst problem that degrades the cluster, or NULL if the cluster is healthy. */
 const struct cluster_problem *cluster_survey_worst(const struct cluster_survey *l);
 
-/* Returns whether the leader knows how much unsaved data this worker has. It knows nothing before the worker has started. */
+/* Returns whether the leader knows how much unsaved data this worker has. It knows nothing before the worker has
+ * started. */
 static inline bool cluster_worker_counted(const struct rec_node_info *worker)
 {
     return !worker->uncounted && worker->started_ns;

@@ -14,7 +14,8 @@
  *
  * A separate thread prints, so callers may block. A terminal gets one line of its full width that changes in place.
  * Other streams get a plain line every few seconds. With -o json, stdout gets one object a line: {"event": "progress" |
- * "failed" | "done", ...}. With -o yaml, they are the items of a list. Failures are reported at once, with their reason.
+ * "failed" | "done", ...}. With -o yaml, they are the items of a list. Failures are reported at once, with their
+ * reason.
  */
 #pragma once
 

@@ -57,7 +57,8 @@ static int lock_dir(const struct run *run)
     return st.st_uid != geteuid() || st.st_mode & (S_IWGRP | S_IWOTH) ? -EPERM : st.st_nlink ? take_fd(fd) : -EAGAIN;
 }
 
-/* The agent keeps stderr, its listener and the directory's lock. It closes the other descriptors, such as a launcher's. */
+/* The agent keeps stderr, its listener and the directory's lock. It closes the other descriptors, such as a
+ * launcher's. */
 static int become_agent(struct run *run, int listener, int lock_fd)
 {
     enum { LISTENER_FD = 3, LOCK_FD, FREE_FD };

@@ -94,8 +94,8 @@ void client_results_copy(struct curvine_request *q);
 void client_queue_put(struct curvine_request *q);
 bool client_queue_is_inherited(const struct curvine_queue *queue);
 
-/* client_queue.c. Some errors come with a text that names paths, as the request's data. client_explanation_keep() copies
- * that text to this thread, where client_explanation() finds it by its code; NULL: there is none. */
+/* client_queue.c. Some errors come with a text that names paths, as the request's data. client_explanation_keep()
+ * copies that text to this thread, where client_explanation() finds it by its code; NULL: there is none. */
 void client_explanation_keep(struct curvine_request *q);
 const char *client_explanation(int code);
 

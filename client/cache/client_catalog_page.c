@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Stores the pages of the catalog (client_catalog.h). A page packs its entries into one buffer, and keeps the attributes
- * that they share only once. A hash table finds an entry by its parent and name. A directory stays in memory while an
- * entry refers to it.
+ * Stores the pages of the catalog (client_catalog.h). A page packs its entries into one buffer, and keeps the
+ * attributes that they share only once. A hash table finds an entry by its parent and name. A directory stays in memory
+ * while an entry refers to it.
  */
 #include "client/cache/client_catalog_internal.h"
 

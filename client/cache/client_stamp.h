@@ -33,8 +33,8 @@ static inline bool client_stamp_holds(struct client_stamp s)
 int64_t client_read_pieces(struct curvine_file *file, uint64_t offset, uint32_t length, struct curvine_piece *pieces,
                            struct client_stamp *stamps, unsigned limit, unsigned *ret_count, void **ret_pin);
 
-/* Ends a read with CLIENT_READ_IN_PLACE, in its done function. After a success, use() gets all bytes as a vector, on any
- * thread. Some parts may point into the request's buffer. */
+/* Ends a read with CLIENT_READ_IN_PLACE, in its done function. After a success, use() gets all bytes as a vector, on
+ * any thread. Some parts may point into the request's buffer. */
 #define CLIENT_VECTOR_MAX 64
 void client_read_deliver(struct curvine *cv, struct curvine_request *q,
                          void (*use)(struct curvine_request *q, const struct iovec *v, unsigned count));

@@ -31,7 +31,8 @@ void client_limit_memory(struct curvine *cv, uint64_t write_bytes, uint64_t mapp
 int client_query(struct curvine *cv, uint16_t type, const struct wire_desc *desc, const void *record,
                  uint32_t timeout_ms, struct buf *response);
 
-/* As curvine_submit() of a GETATTR, but attr becomes that of the directory above inode, without a lease. Errors: see MSG parent. */
+/* As curvine_submit() of a GETATTR, but attr becomes that of the directory above inode, without a lease. Errors: see
+ * MSG parent. */
 void client_submit_parent(struct curvine *cv, struct curvine_request *q);
 
 /* From now on names are served as the master knows them, and no store is queried. Call while no request runs. */

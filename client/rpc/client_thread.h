@@ -37,5 +37,6 @@ struct client_job {
 struct rec_op_head client_thread_head(void);
 
 struct loop;
-/* Wait until the loop posts `ended`. If the thread gives up first, cancel(arg) runs on the loop, perhaps several times. */
+/* Wait until the loop posts `ended`. If the thread gives up first, cancel(arg) runs on the loop, perhaps several
+ * times. */
 void client_thread_wait(struct loop *loop, sem_t *ended, int (*cancel)(void *arg), void *arg);

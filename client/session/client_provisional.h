@@ -27,5 +27,6 @@ int client_provisional_start(struct curvine *cv, struct change_log *log, enum pr
  * leaves the session open. */
 void client_provisional_settle(struct curvine *cv, uint32_t timeout_ms);
 
-/* Send what another handle has left in its log, and take out what the leader confirms. Errors: as client_query(); -CV_CHANGES_LOST. */
+/* Send what another handle has left in its log, and take out what the leader confirms. Errors: as client_query();
+ * -CV_CHANGES_LOST. */
 int client_provisional_finish(struct curvine *cv, struct change_log *log);

@@ -31,7 +31,8 @@ int client_can_resume(const struct curvine_options *options, const struct resume
 /* Keeps *row up to date until the file is released. Call in done() of the request that opened the file. */
 void client_file_track(struct curvine_file *file, struct resume_file *row, uint64_t number);
 
-/* As curvine_submit() for a request by inode. A change takes place once, even if a successor submits it again with the same record. */
+/* As curvine_submit() for a request by inode. A change takes place once, even if a successor submits it again with the
+ * same record. */
 void client_submit_once(struct curvine *cv, struct curvine_request *q, struct resume_change *record);
 
 /* ---- the successor, before client_resume() ---- */

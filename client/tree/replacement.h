@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chooses the mode of a copy that replaces a file by a rename. As with cp(1), a restricted file must stay restricted. */
+/* Chooses the mode of a copy that replaces a file by a rename. As with cp(1), a restricted file must stay
+ * restricted. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Walks a tree of the namespace, depth first. Memory grows with its depth, by two pages of names a level. Not on the loop. */
+/* Walks a tree of the namespace, depth first. Memory grows with its depth, by two pages of names a level. Not on the
+ * loop. */
 #pragma once
 
 #include <errno.h>
@@ -63,7 +64,8 @@ int tree_walker_step(struct tree_walker *w);
 void tree_walker_leave(struct tree_walker *w);
 void tree_walker_fini(struct tree_walker *w);
 
-/* client_tree.c: curvine_remove_tree() and curvine_tree_size(), with flags for the way to path (enum curvine_path_flag). */
+/* client_tree.c: curvine_remove_tree() and curvine_tree_size(), with flags for the way to path (enum
+ * curvine_path_flag). */
 struct tree_size {
     uint64_t files, directories, bytes;
 };

@@ -11,5 +11,6 @@ int url_route(const struct wire_list *attachments, const char *endpoint, const c
 /* As curvine_urls_below_at(), without the final zero. */
 int url_below(const struct wire_list *attachments, const char *endpoint, const char *url, struct buf *names);
 
-/* Returns 1 if the URL is at or below one of the list, else 0. Errors: -EINVAL the list is not as for curvine_urls_open(). */
+/* Returns 1 if the URL is at or below one of the list, else 0. Errors: -EINVAL the list is not as for
+ * curvine_urls_open(). */
 int url_is_listed(const char *list, const char *url);

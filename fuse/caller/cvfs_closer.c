@@ -74,7 +74,8 @@ static uint64_t number_after(const char *text, const char *label, int base)
     return at ? strtoull(at + strlen(label), NULL, base) : 0;
 }
 
-/* Has the thread a descriptor that can write the file? Returns 1 or 0, or a negative errno if we cannot see the process. */
+/* Has the thread a descriptor that can write the file? Returns 1 or 0, or a negative errno if we cannot see the
+ * process. */
 static int has_descriptor(uint32_t thread, uint64_t inode, uint64_t position)
 {
     char text[256], file[32];

@@ -55,8 +55,8 @@ uint64_t cvfs_forget_outdated_until_ns(struct cvfs *fs, uint64_t directory, stru
 /* Runs then(r) at until_ns. */
 void cvfs_forget_await(struct cvfs_request *r, uint64_t until_ns, void (*then)(struct cvfs_request *r));
 
-/* Asks the kernel to drop the inode if nothing refers to it, and returns whether the kernel still has it in memory. As a
- * side effect, the kernel forgets the inode's attributes. Only the thread of cvfs_held.h calls this. */
+/* Asks the kernel to drop the inode if nothing refers to it, and returns whether the kernel still has it in memory. As
+ * a side effect, the kernel forgets the inode's attributes. Only the thread of cvfs_held.h calls this. */
 bool cvfs_forget_kernel_holds(struct cvfs *fs, uint64_t inode);
 
 /* Invalidates the attributes of a directory whose permissions may have changed. The kernel may not cache them for a

@@ -108,7 +108,8 @@ void cvfs_node_doubt_size(struct cvfs_nodes *n, uint64_t inode);
  * (cvfs_eof.h). */
 void cvfs_node_updated(struct cvfs_nodes *n, uint64_t inode);
 
-/* Notes that the caller of a request holds the file's lock alone. So the earlier calls that set its size have returned. */
+/* Notes that the caller of a request holds the file's lock alone. So the earlier calls that set its size have
+ * returned. */
 void cvfs_node_caller_has_lock(struct cvfs_nodes *n, uint64_t inode);
 /* Notes that this thread requests the file's attributes. A probe does so under the file's lock (cvfs_probe.c). */
 void cvfs_node_refreshed(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);

@@ -41,7 +41,8 @@ struct cvfs_probe_question {
 
 bool cvfs_probe_is_busy(struct cvfs_probe *p);
 
-/* Returns the kernel's size of the file. Errors: -EBUSY at once; -ETIMEDOUT; -ECHILD the process has died; another errno. */
+/* Returns the kernel's size of the file. Errors: -EBUSY at once; -ETIMEDOUT; -ECHILD the process has died; another
+ * errno. */
 int64_t cvfs_probe_query(struct cvfs_probe *p, char *point, const struct cvfs_probe_question *q);
 
 /* Starts a probe, and does not wait for the mount. The descriptors stay the caller's. Errors: errno. */

@@ -388,8 +388,9 @@ int cvfs_size_admit_read(struct cvfs_request *r, struct cvfs_eof *e)
 
 /* ---- threads ---- */
 
-/* Delays an OPEN until an earlier probe of its file has ended, since no new one starts before that. Without a new probe,
- * the program's read would get EINTR. The OPEN does not wait while a slow request holds the lock that the probe needs. */
+/* Delays an OPEN until an earlier probe of its file has ended, since no new one starts before that. Without a new
+ * probe, the program's read would get EINTR. The OPEN does not wait while a slow request holds the lock that the probe
+ * needs. */
 static void wait_for_late_probe(struct cvfs_size_thread *t, struct cvfs_probe *probes, const struct cvfs_request *r)
 {
     while (waits_for(probes, t->inode) && clock_ns() < r->start_ns + WAIT_NS && !has_slow_request(t->fs, t->inode) &&

@@ -15,7 +15,8 @@
 #include "base/clock.h"
 #include "io/net.h"
 
-/* An open waits this long for its turn, and as long again for its lock. A large file gets another second for each GiB. */
+/* An open waits this long for its turn, and as long again for its lock. A large file gets another second for each
+ * GiB. */
 #define WAIT_MS 2000
 
 static int spawn(struct cvfs_mlock *m)

@@ -86,9 +86,9 @@ static long disk_faults(void)
     return usage.ru_majflt;
 }
 
-/* Maps the file and locks it. A page may leave the cache just before we touch it. The worker would take the page that we
- * have read for a verified one, so we then drop the file from the page cache. MADV_RANDOM turns read-ahead off, so that
- * each such page counts as a major fault. */
+/* Maps the file and locks it. A page may leave the cache just before we touch it. The worker would take the page that
+ * we have read for a verified one, so we then drop the file from the page cache. MADV_RANDOM turns read-ahead off, so
+ * that each such page counts as a major fault. */
 static int lock_file(int fd, size_t bytes, void **ret)
 {
     struct locking l = {fd, mmap(NULL, bytes, PROT_READ, MAP_SHARED, fd, 0), bytes};

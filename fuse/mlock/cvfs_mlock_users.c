@@ -81,7 +81,8 @@ static int compare_inodes(const void *a, const void *b)
 }
 
 /* The handles come first, since a program maps a file before it closes it. The processes are searched twice, because
- * a mapping can escape one search: its process forks and exits, and the child has a lower pid. If a search fails, all files count as used. */
+ * a mapping can escape one search: its process forks and exits, and the child has a lower pid. If a search fails, all
+ * files count as used. */
 void cvfs_mlock_find_users(struct cvfs_mlocked *files, size_t count, const struct cvfs_state *state)
 {
     struct search s = {files, count};

@@ -2,7 +2,8 @@
 /*
  * The handlers for flock(2) and fcntl(2) locks. The library does the work. Two things are ours:
  *
- *  - A request that may wait leaves its slot. Otherwise enough waiters would take all slots, and the holder could not unlock.
+ *  - A request that may wait leaves its slot. Otherwise enough waiters would take all slots, and the holder could not
+ *    unlock.
  *  - When others have written to the file, the kernel must drop its pages and attributes before the program has the
  *    lock. A notice has mostly done that, but a lock must not depend on a lease. The kernel may need a READ's response
  *    first, so a SETLK leaves its slot then, too.

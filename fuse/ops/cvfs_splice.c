@@ -48,9 +48,9 @@ bool cvfs_splice_fits(const struct curvine_piece *p)
 }
 
 /*
- * Puts the header into the pipe, and the piece's first `lead` bytes. The pipe has 256 buffers. The header takes one, and
- * so does each page of a file, so a piece of 1 MiB does not fit. But a socket keeps several pages in one buffer, and
- * splices it whole (__splice_segment() in net/core/skbuff.c). So those bytes are copied through a socket.
+ * Puts the header into the pipe, and the piece's first `lead` bytes. The pipe has 256 buffers. The header takes one,
+ * and so does each page of a file, so a piece of 1 MiB does not fit. But a socket keeps several pages in one buffer,
+ * and splices it whole (__splice_segment() in net/core/skbuff.c). So those bytes are copied through a socket.
  */
 static bool begin_response(const struct fuse_out_header *head, const struct curvine_piece *p, uint32_t lead)
 {

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The process that holds a mount while its daemons come and go. It has the descriptor of /dev/fuse and the state file, so the kernel
- * keeps the mount, and programs wait. It never talks to the cluster or looks into the mount. See docs/internals/client.md.
+ * The process that holds a mount while its daemons come and go. It has the descriptor of /dev/fuse and the state file,
+ * so the kernel keeps the mount, and programs wait. It never talks to the cluster or looks into the mount. See
+ * docs/internals/client.md.
  *
  *      no daemon --MOUNT--> one serves --it dies--> RESUME of a new one --too often, too long--> abort; FINISH of a new one
  *                               '--a candidate: CHECK, CHECKED; LEAVE, LEAVING--> RESUME of the candidate

@@ -41,7 +41,8 @@ int hub_find_commit(struct hub_call *c);
 int hub_place(struct hub_call *c, const char *path, const char **ret);
 /* Looks up a file or directory. Errors: -ENOENT also for any other type. */
 int hub_look_up(struct hub_call *c, const char *path, struct curvine_attr *ret);
-/* Returns the id by which clients identify a file's content. `tag` comes from a listing. If it is NULL, it is fetched. */
+/* Returns the id by which clients identify a file's content. `tag` comes from a listing. If it is NULL, it is
+ * fetched. */
 int hub_content_id(struct hub_call *c, const struct curvine_attr *attr, const char *tag, const char **ret);
 
 /* hub_tree.c */

@@ -14,6 +14,7 @@
 
 #include "gateway/exchange.h"
 
-/* Returns whether the request is for the Hub protocol. S3 has no bearer tokens, so no bucket name has to be reserved. */
+/* Returns whether the request is for the Hub protocol. S3 has no bearer tokens, so no bucket name has to be
+ * reserved. */
 bool hub_router_is_meant(const struct exchange *x);
 void hub_router_begin(struct exchange *x);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lists revisions and directories for Hub clients. A response has all entries, as far as gateway.document_bytes allows. */
+/* Lists revisions and directories for Hub clients. A response has all entries, as far as gateway.document_bytes
+ * allows. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>

@@ -66,7 +66,8 @@ static const struct route {
     // clang-format on
 };
 
-/* Parameters that select another operation. Mistaking such a request for a plain PUT or DELETE would destroy an object. */
+/* Parameters that select another operation. Mistaking such a request for a plain PUT or DELETE would destroy an
+ * object. */
 static const char *const subresources[] = {
     "abac",
     "accelerate",
@@ -138,7 +139,8 @@ static int check_supported(struct call *c, const struct fields *all)
     return 0;
 }
 
-/* Returns the bucket in a Host of the form BUCKET.DOMAIN, or NULL. Resolvers map any name below localhost to this host. */
+/* Returns the bucket in a Host of the form BUCKET.DOMAIN, or NULL. Resolvers map any name below localhost to this
+ * host. */
 static const char *bucket_of_host(struct call *c)
 {
     const struct option_list *domains = &c->x->gateway->options->domains;

@@ -42,7 +42,8 @@ int upload_create(struct call *c, struct record *record, struct upload *ret);
 int upload_find(struct call *c, struct upload *ret);
 const char *upload_path(struct call *c, const struct upload *u, const char *name);
 const char *upload_data_path(struct call *c, const struct upload *u, uint64_t part_length);
-/* Returns the temporary name of an object that cannot replace another in one step. The name is removed with the upload. */
+/* Returns the temporary name of an object that cannot replace another in one step. The name is removed with the
+ * upload. */
 const char *upload_temporary_path(struct call *c, const struct upload *u);
 /* Ends the upload, so that it is no longer found. Its files are removed at once if `now`, or else by another helper. */
 int upload_end(struct call *c, const struct upload *u, bool now);

@@ -26,8 +26,8 @@ struct journal_digest {
     uint64_t damaged; /* the first entry that differs from what was written; 0: none up to covered */
 };
 
-/* Read the range. first, last and commit must be set. May block; any thread. Errors: -ENOENT from is not in this log (any
- * more); -ENOMEM. */
+/* Read the range. first, last and commit must be set. May block; any thread. Errors: -ENOENT from is not in this log
+ * (any more); -ENOMEM. */
 int journal_digest_read(const struct journal_store *s, struct journal_digest *d);
 
 /* Append the digest as JSON, with its node. */

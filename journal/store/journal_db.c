@@ -6,8 +6,9 @@
  * - Reusing old log files would halve it. But after a partial write, recovery could not tell old records from new ones.
  * - Preallocation does not help, because RocksDB preallocates without setting the file's size.
  * - Syncing by ranges adds writes and promises nothing.
- * When the journal deletes old entries from a log above 128 MiB, it gives the deletion a table file of its own. Otherwise RocksDB would
- * rewrite all entries. So once in 65,536 entries, commits wait for the flush of one memtable, 64 MiB at most. Heartbeats continue.
+ * When the journal deletes old entries from a log above 128 MiB, it gives the deletion a table file of its own.
+ * Otherwise RocksDB would rewrite all entries. So once in 65,536 entries, commits wait for the flush of one memtable,
+ * 64 MiB at most. Heartbeats continue.
  */
 #include "journal/store/journal_db.h"
 

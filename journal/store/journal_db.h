@@ -45,7 +45,8 @@ int journal_db_open(const char *dir, enum journal_db_mode mode, uint64_t memtabl
                     struct journal_db *ret);
 void journal_db_close(struct journal_db *d);
 
-/* Turn an error message of RocksDB into a code, append it to why (may be NULL) after what and free it. error NULL: 0. */
+/* Turn an error message of RocksDB into a code, append it to why (may be NULL) after what and free it. error NULL:
+ * 0. */
 int journal_db_error(char *error, const char *what, struct buf *why);
 
 /* Read a whole row. *ret borrows until rocksdb_pinnableslice_destroy(*ret_slice). Errors: -ENOENT; -CV_LOG_DAMAGED. */

@@ -189,7 +189,8 @@ static bool check_session(void *arg, uint64_t session, const struct meta_session
 }
 
 /* Tells the namespace how much space to free by purging the trash: enough that writers need not wait, that workers
- * evict no data in use, and enough for missing replicas. Replicas count only if disks are full, because no purge helps while a worker is down. */
+ * evict no data in use, and enough for missing replicas. Replicas count only if disks are full, because no purge helps
+ * while a worker is down. */
 static void trash_tick(struct master_applier *s, uint64_t now)
 {
     enum { FREE_SHARE = 10 };

@@ -2,9 +2,10 @@
 /*
  * Decides which responses may leave before a majority has their changes, and tracks those that are then lost.
  *
- * Grants, truncations, layouts, opens of existing files, sessions and attachments wait for a majority in every mode. Otherwise a lost grant
- * could be given to somebody else under the same epoch. A mode that is weaker than the cluster's begins after 3.3 s, when every session knows
- * of it. The leader's lease lasts 450 ms from the last response of a majority, by a clock that also runs while the host is suspended.
+ * Grants, truncations, layouts, opens of existing files, sessions and attachments wait for a majority in every mode.
+ * Otherwise a lost grant could be given to somebody else under the same epoch. A mode that is weaker than the cluster's
+ * begins after 3.3 s, when every session knows of it. The leader's lease lasts 450 ms from the last response of a
+ * majority, by a clock that also runs while the host is suspended.
  */
 #include "master/core/master_ack.h"
 

@@ -41,8 +41,8 @@ int master_store_open(const struct master_store_options *options, struct uuid cl
 struct master_store *master_store_free(struct master_store *s);
 DEFINE_CLEANUP(struct master_store *, master_store_free)
 
-/* Opens the remaining files while should_continue() returns true. Any thread; blocks. Errors: -CV_BAD_CHECKSUM, -EIO; -EMFILE,
- * -ENOMEM. */
+/* Opens the remaining files while should_continue() returns true. Any thread; blocks. Errors: -CV_BAD_CHECKSUM, -EIO;
+ * -EMFILE, -ENOMEM. */
 int master_store_open_files(struct master_store *s, bool (*should_continue)(void *arg), void *arg);
 
 /* --- snapshots: may block, any thread --- */

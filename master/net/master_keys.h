@@ -8,8 +8,8 @@
 
 #include "master/net/master_net.h"
 
-/* Decides whether a client's key or an outsider is admitted; it is the callback rpc_server_options.admit. Only the leader can know
- * that a key is unknown, so followers return -CV_NOT_LEADER. */
+/* Decides whether a client's key or an outsider is admitted; it is the callback rpc_server_options.admit. Only the
+ * leader can know that a key is unknown, so followers return -CV_NOT_LEADER. */
 int master_keys_admit(struct auth_principal *p, void *net);
 
 /* Appends the id map of a principal that was admitted, if it has one. Errors: as master_keys_admit(); -ENOMEM. */

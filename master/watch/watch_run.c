@@ -21,8 +21,9 @@
 #define REST_TIMES 4 /* the pause before the next run, as a multiple of the last run's duration */
 
 /*
- * A master that crashes cannot end its child. So the child holds one end of a pipe, which is set to kill the child's process group when
- * the master's end closes. Unlike PR_SET_PDEATHSIG, this needs no fork(), and also ends the tools that cv runs.
+ * A master that crashes cannot end its child. So the child holds one end of a pipe, which is set to kill the child's
+ * process group when the master's end closes. Unlike PR_SET_PDEATHSIG, this needs no fork(), and also ends the tools
+ * that cv runs.
  */
 static void kill_on_master_exit(int child_end, pid_t group)
 {

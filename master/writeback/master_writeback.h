@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The thread "sync" watches write-back (meta/writeback). Once a second it reads the write-back rows, writes them to sync.db, and keeps a
- * summary for health and metrics. Write-back does not depend on it. All functions: any thread.
+ * The thread "sync" watches write-back (meta/writeback). Once a second it reads the write-back rows, writes them to
+ * sync.db, and keeps a summary for health and metrics. Write-back does not depend on it. All functions: any thread.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sync.db: the leader's view of write-back in SQLite, for administrators (schema: docs/internals/write-back.md). Nothing reads it back, so a
- * damaged file is simply replaced. One thread; every call blocks.
+ * sync.db: the leader's view of write-back in SQLite, for administrators (schema: docs/internals/write-back.md).
+ * Nothing reads it back, so a damaged file is simply replaced. One thread; every call blocks.
  */
 #pragma once
 

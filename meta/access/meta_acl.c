@@ -29,7 +29,8 @@ static struct entry entry_of(struct text acl, uint32_t index)
     return (struct entry){get_le16(p), get_le16(p + RIGHTS_AT), get_le32(p + ID_AT)};
 }
 
-/* Returns the permission bits that the ACL implies. The last entry but one is the mask, or without a mask the owning group. */
+/* Returns the permission bits that the ACL implies. The last entry but one is the mask, or without a mask the owning
+ * group. */
 static uint32_t mode_of(struct text acl)
 {
     uint32_t n = count_of(acl);

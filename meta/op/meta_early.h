@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Turns an *early change* into an ordinary request. An early change is one that a program has seen succeed before it was
- * committed. It arrives inside another message: MSG changes has those of a delegation (meta_op_changes.c), and MSG replay
- * the provisional ones (meta_op_replay.c). The daemon has authenticated only the head of that outer message.
+ * Turns an *early change* into an ordinary request. An early change is one that a program has seen succeed before it
+ * was committed. It arrives inside another message: MSG changes has those of a delegation (meta_op_changes.c), and MSG
+ * replay the provisional ones (meta_op_replay.c). The daemon has authenticated only the head of that outer message.
  */
 #pragma once
 

@@ -287,7 +287,8 @@ static int add_state(struct run *u, uint32_t index, struct rec_catalog_path use)
     return rec_catalog_path_state_append(&u->q->data, &state);
 }
 
-/* Leases the paths of a client's tickets again. A path that fails gets no state. The client's own walk will report the error. */
+/* Leases the paths of a client's tickets again. A path that fails gets no state. The client's own walk will report the
+ * error. */
 static int renew_paths(struct run *u, const struct wire_list *paths, struct wire_list *ret)
 {
     uint32_t index = 0, count = 0;

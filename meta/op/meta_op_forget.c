@@ -16,8 +16,8 @@
  *   listing;
  * - while a catalog has it, because a client may have it open. So `forget` first recalls it, and forgets it when the
  *   worker repeats the request;
- * - while the kernel of a mount holds it, because it may be a bind mount or a working directory. So `forget` also queries
- *   the mounts first (meta_mounted.h);
+ * - while the kernel of a mount holds it, because it may be a bind mount or a working directory. So `forget` also
+ *   queries the mounts first (meta_mounted.h);
  * - while its directory is completely listed, if it has no content. No worker could report it as cached or pinned.
  *
  * An empty directory goes by the same rules, in a later pass than its files.

@@ -202,8 +202,8 @@ static bool lacks_time(const struct import *m, const struct meta_import_name *n)
 }
 
 /* Returns the modification time of an imported name, or the present if the store gives none. A time from the object's
- * metadata stays exact. The bucket's own time is cut to whole seconds, as a HEAD gives it, so that it does not depend on
- * whether a HEAD or a listing found the object. */
+ * metadata stays exact. The bucket's own time is cut to whole seconds, as a HEAD gives it, so that it does not depend
+ * on whether a HEAD or a listing found the object. */
 static int64_t time_of(const struct import *m, const struct meta_import_name *n)
 {
     if (lacks_time(m, n))

@@ -29,7 +29,8 @@ static int is_orphan_key(struct run *u, uint64_t top, struct text key)
     return r < 0 ? r : !r;
 }
 
-/* Collects the orphaned keys of a listed page. The loop continues after a missing row, so that all are fetched at once. */
+/* Collects the orphaned keys of a listed page. The loop continues after a missing row, so that all are fetched at
+ * once. */
 static int read_orphan_keys(struct run *u, uint32_t attachment, const struct wire_list *keys, struct wire_list *ret)
 {
     const uint64_t top = registry_find(&u->m->attachments, attachment)->attachment.inode;

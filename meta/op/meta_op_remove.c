@@ -23,7 +23,8 @@ static bool is_managed(struct run *u, const struct meta_inode *dir)
     return quota_on(u->m, dir) || subtree_begins_at(u->m, dir->id);
 }
 
-/* Puts the rows of a removal. only_here: the store has no object to delete. is_last: the directory has no other visible name. */
+/* Puts the rows of a removal. only_here: the store has no object to delete. is_last: the directory has no other visible
+ * name. */
 static int put_removal(struct run *u, struct meta_inode *dir, struct text name, struct meta_inode *i, bool only_here,
                        bool is_last)
 {

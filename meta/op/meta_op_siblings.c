@@ -37,7 +37,8 @@ static int scan_after(struct scan *s, struct run *u, uint64_t directory, struct 
     return scan_init(s, u, META_TABLE_dentry, key_of(key, n), 8, names, false);
 }
 
-/* Finds the directory that follows dir in its parent. Errors: -ENODATA the next name is no directory of the same attachment. */
+/* Finds the directory that follows dir in its parent. Errors: -ENODATA the next name is no directory of the same
+ * attachment. */
 static int find_next_directory(struct run *u, const struct meta_inode *dir, uint64_t *ret)
 {
     struct scan s;

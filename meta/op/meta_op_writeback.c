@@ -17,7 +17,8 @@ static bool has_work(const struct meta_writeback_counters *counters)
     return counters->queued || counters->entries || counters->cutoff_wanted_ns || counters->converting;
 }
 
-/* Returns how long an idle poll is delayed. Each worker polls for each attachment, so the delay grows with their product. */
+/* Returns how long an idle poll is delayed. Each worker polls for each attachment, so the delay grows with their
+ * product. */
 static uint32_t idle_hold_ms(const struct meta *m)
 {
     const uint64_t ms = (uint64_t)m->workers.count * m->counter_rows.count * 1000 / IDLE_POLLS_PER_S;

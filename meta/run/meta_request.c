@@ -37,7 +37,8 @@ void meta_request_fini(struct meta_request *q)
     memset(q, 0, sizeof(*q));
 }
 
-/* May a network thread serve this open? meta_read() passes it on to the apply thread if the file needs a handle after all. */
+/* May a network thread serve this open? meta_read() passes it on to the apply thread if the file needs a handle after
+ * all. */
 static bool may_open_without_handle(const struct msg_open *m)
 {
     return m->single && !m->head.sequence && !(m->flags & (O_ACCMODE | O_TRUNC));

@@ -13,8 +13,8 @@
  * Every stat(2) needs the allocated bytes, so the inode row keeps the sum over its extent rows. A file that was first
  * written before level 3 has no sum, and reports its size.
  *
- * An order to change blocks may reach its worker at any later time, so it must never cover bytes that were written after the leader
- * decided it:
+ * An order to change blocks may reach its worker at any later time, so it must never cover bytes that were written
+ * after the leader decided it:
  * - A truncation covers the epochs up to the file's. The next grant takes a later one.
  * - "Saved, and may be evicted" covers the versions below the new base version. Each later version is higher.
  * - A deletion covers the whole inode. Nobody has it open, and its number is never used again.

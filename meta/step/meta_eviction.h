@@ -32,7 +32,8 @@ bool eviction_leaves_to_silent(const struct meta *m, const struct meta_inode *i)
 /* Give a new attachment's directory the quota that counts its bytes. Reserve: one id and one row. */
 void eviction_attach(struct run *u, uint64_t directory);
 
-/* Call this before a name is created in dir. Errors: -CV_BUSY the attachment is at its limit, so wait for the deleter. */
+/* Call this before a name is created in dir. Errors: -CV_BUSY the attachment is at its limit, so wait for the
+ * deleter. */
 int eviction_check_new(struct run *u, const struct meta_inode *dir);
 /* After a change of size: keep track of the attachment's largest file. */
 void eviction_resized(struct run *u, const struct meta_inode *i);

@@ -296,7 +296,8 @@ static int confirm_absent(struct run *u, const struct meta_inode *dir, struct te
     return r;
 }
 
-/* Is the directory's listing renewed before its times are shown? Programs poll the time of a directory that they have listed. */
+/* Is the directory's listing renewed before its times are shown? Programs poll the time of a directory that they have
+ * listed. */
 bool is_dated(const struct run *u, const struct meta_inode *i)
 {
     return S_ISDIR(i->mode) && i->entries < META_IMPORT_NAMES && is_listed(u, i) && is_cached(u, i->attachment) &&
@@ -365,7 +366,8 @@ static int confirm_present(struct run *u, const struct meta_inode *dir, struct t
     return r == -ENOENT ? 0 : r;
 }
 
-/* Checks a file with INODE_UNCHECKED. Returns 0, or -CV_NOT_LISTED if the request has to know whether a directory has its name. */
+/* Checks a file with INODE_UNCHECKED. Returns 0, or -CV_NOT_LISTED if the request has to know whether a directory has
+ * its name. */
 static int check_file(struct run *u, uint64_t directory, struct text name, uint64_t child)
 {
     struct meta_inode dir;

@@ -7,8 +7,8 @@
  * The table is sorted by attachment and time. An entry that may have blocks stands there a second time, under
  * attachment 0, so that a full cache finds the oldest of all attachments without reading past small files.
  *
- * With --rw, the trash has only the files that have lost a write conflict (rw_conflict.c). No user has removed those, so
- * neither time nor a lack of space releases them.
+ * With --rw, the trash has only the files that have lost a write conflict (rw_conflict.c). No user has removed those,
+ * so neither time nor a lack of space releases them.
  *
  *      meta_op_trash.c  listing, restoring, purging, expiry
  *      meta_trash.c     the rows
@@ -26,7 +26,8 @@
 
 struct text trash_key(uint32_t attachment, uint64_t removed_ns, uint8_t key[TRASH_KEY_BYTES]);
 
-/* How long the attachment keeps its entries. 0 if it is gone; except with --rw, also while the master's disk is full. */
+/* How long the attachment keeps its entries. 0 if it is gone; except with --rw, also while the master's disk is
+ * full. */
 uint64_t trash_keep_ns(const struct run *u, uint32_t attachment);
 /* Schedule a pass over the trash for when this entry expires. */
 void trash_expect(struct run *u, uint32_t attachment, uint64_t removed_ns);

@@ -38,7 +38,8 @@ static int read_highest(struct run *u, uint64_t id, struct meta_inode *ret, stru
     }
 }
 
-/* Records that the store lacks the directory. In a bucket, the keys below it will imply it. Other stores need a real one. */
+/* Records that the store lacks the directory. In a bucket, the keys below it will imply it. Other stores need a real
+ * one. */
 static void put_missing(struct run *u, struct meta_inode *dir, struct text name, bool has_key)
 {
     if (has_key && writeback_attr_flags(u, dir->attachment) & ATTR_IN_BUCKET) {

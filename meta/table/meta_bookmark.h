@@ -24,7 +24,8 @@ struct bookmarks {
     uint32_t next; /* the bookmark to replace when none is free */
 };
 
-/* Returns the bookmarked path below the directory; empty if there is none. It is valid until the next bookmark_set(). */
+/* Returns the bookmarked path below the directory; empty if there is none. It is valid until the next
+ * bookmark_set(). */
 struct text bookmark_get(const struct bookmarks *b, uint64_t directory);
 /* Sets the directory's bookmark. An empty path removes it. */
 void bookmark_set(struct bookmarks *b, uint64_t directory, struct text path);

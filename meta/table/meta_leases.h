@@ -20,8 +20,9 @@
  *   full. The mount then gets a *name lease*, which covers only this name. It lasts for master.lease_ms, or until its
  *   first notice. So it costs one notice at most, and discloses no other name. If the table has no space for it either,
  *   the kernel must not cache the name. A read-only file is exempt, because no call removes it.
- * - The kernel got the name just before its directory became shared-hot. For the time of one lease, the leader notifies all
- *   former holders of each removal. Once that has cost too many notices, removals wait until that time is over instead.
+ * - The kernel got the name just before its directory became shared-hot. For the time of one lease, the leader notifies
+ *   all former holders of each removal. Once that has cost too many notices, removals wait until that time is over
+ *   instead.
  * - The kernel got the name before its mount lost notices or a catalog. The mount's acknowledgement says when the
  *   kernel's entries expire. A removal that concerns this mount waits until then.
  * - The kernel got the name from an earlier leader. A removal waits until the entries of all other mounts have expired.

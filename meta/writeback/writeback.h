@@ -20,7 +20,8 @@ bool writeback_is_on(const struct run *u, uint32_t attachment);
  * ATTR_FSYNC_SAVES. */
 uint32_t writeback_attr_flags(const struct run *u, uint32_t attachment);
 
-/* Can the store hold a new name (writeback_names.c)? `path` lies in `dir`. Errors: those of attachment_key_check() and of read_*. */
+/* Can the store hold a new name (writeback_names.c)? `path` lies in `dir`. Errors: those of attachment_key_check() and
+ * of read_*. */
 int writeback_check_name(struct run *u, const struct meta_inode *dir, struct text path, uint32_t mode);
 /* Like writeback_check_name(), for a new name of `i` and for the names below it. */
 int writeback_check_move(struct run *u, const struct meta_inode *i, const struct meta_inode *dir, struct text name);
@@ -49,7 +50,8 @@ void writeback_name_taken(struct meta_inode *i); /* another file has taken the i
 /* Queues a file that has returned from the trash with unsaved content. */
 void writeback_restored(struct run *u, struct meta_inode *i);
 
-/* Do changes of names go to the attachment's store first (task/writeback_first.h)? The store then evaluates their conditions, too. */
+/* Do changes of names go to the attachment's store first (task/writeback_first.h)? The store then evaluates their
+ * conditions, too. */
 bool writeback_goes_first(const struct run *u, uint32_t attachment);
 static inline int key_condition_error(enum key_condition c)
 {
@@ -93,7 +95,8 @@ int writeback_admit_commit(struct run *u, struct meta_inode *i, const struct msg
  * makes progress. Returns 1 if the change invalidates the upload.
  */
 int writeback_admit_blocks(struct run *u, struct meta_inode *i, struct block_range blocks, bool patient);
-/* Stops protecting the file's upload from writers. Call this for a change of content that no writeback_admit_*() covers. */
+/* Stops protecting the file's upload from writers. Call this for a change of content that no writeback_admit_*()
+ * covers. */
 void writeback_hold_drop(struct meta_inode *i);
 /* Records that the caller has truncated the file to zero, through this handle or by path (NULL). Call it after
  * writeback_written(). */

@@ -8,20 +8,21 @@
  * A ledger also records the finalized version (writeback_inbox.h). With --rw, an append through O_APPEND does not make
  * a file unfinalized, since any prefix of a log is valid.
  *
- * - S1. A file is finalized when the program that opened it closes it. A change without a handle finalizes it too. The leader finalizes an
- *   open file for --fsync bucket, cv sync flush --open and max_dirty_age. A client that does not report the opener's close finalizes a file
- *   with its last release.
+ * - S1. A file is finalized when the program that opened it closes it. A change without a handle finalizes it too. The
+ *   leader finalizes an open file for --fsync bucket, cv sync flush --open and max_dirty_age. A client that does not
+ *   report the opener's close finalizes a file with its last release.
  * - S2. A crash or the end of a session does not finalize a file, and makes no entry. The file is reported, and nothing
  *   waits for its unfinalized bytes. An earlier entry stays (S4 of ledger/ledger_version.c). max_dirty_age finalizes
  *   the file, unless it has replaced finalized bytes or a write() has failed. Writes that are lost with a mount's
  *   daemon count as failed, unless their handle has O_APPEND or the file has the name of a log.
- * - S3. A failed write() prevents finalization until the program repeats it or truncates the file. If the file has no intact version, its
- *   close makes a failed entry, because a marker may name the file. With O_APPEND or the name of a log, the close makes no entry.
+ * - S3. A failed write() prevents finalization until the program repeats it or truncates the file. If the file has no
+ *   intact version, its close makes a failed entry, because a marker may name the file. With O_APPEND or the name of a
+ *   log, the close makes no entry.
  *
  * To create a memmap, NumPy sets the file's size, maps it, and closes one descriptor while the array is still empty.
- * That close does not finalize the file, unless the mount does not know who closes it. But open_memmap first writes a header
- * and closes the file. That is an ordinary close, so with --rw the object holds only the header until the array is
- * finished.
+ * That close does not finalize the file, unless the mount does not know who closes it. But open_memmap first writes a
+ * header and closes the file. That is an ordinary close, so with --rw the object holds only the header until the array
+ * is finished.
  */
 #include <fcntl.h>
 

@@ -6,7 +6,8 @@
 
 #define COUNTED_MAX 128
 
-/* Reads the inode that a row belongs to. Only its numeric fields stay valid. An inode that is gone or unreadable gets mode 0. */
+/* Reads the inode that a row belongs to. Only its numeric fields stay valid. An inode that is gone or unreadable gets
+ * mode 0. */
 static int read_owner(struct run *u, uint64_t id, struct meta_inode *ret)
 {
     const uint32_t mark = texts_mark(u);

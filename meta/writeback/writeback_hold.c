@@ -14,11 +14,12 @@
  *         begins. If an upload has waited for such a close, the next truncation waits for the upload to begin.
  *         Otherwise a loop of cp would never let the upload begin.
  *
- * MARK_HELD says that all changes since the start of the upload have obeyed rule 3. What the worker has copied is only in the leader's
- * memory: a new leader requests the copies again.
+ * MARK_HELD says that all changes since the start of the upload have obeyed rule 3. What the worker has copied is only
+ * in the leader's memory: a new leader requests the copies again.
  *
- * Rule 4 applies after 10 s without progress, during cv sync pause, and after 10 s if several clients write. The truncation of rule 5 waits
- * up to 3 s. After a failover, a rewritten file waits for all programs that had it open for writing, and max_dirty_age begins again.
+ * Rule 4 applies after 10 s without progress, during cv sync pause, and after 10 s if several clients write. The
+ * truncation of rule 5 waits up to 3 s. After a failover, a rewritten file waits for all programs that had it open for
+ * writing, and max_dirty_age begins again.
  *
  * With --rw, every upload is needed (rule 3). In mode fs, an upload is needed if the file has been unsaved for
  * max_dirty_age, or if a marker, a flush or anything else waits for it.

@@ -28,7 +28,8 @@ void writeback_inbox_adopt(struct run *u, struct meta_inode *i);
 /* Puts the inode into the inbox. With `reorders`, its key or version is new, so it ranks after all earlier changes. */
 void writeback_inbox_add(struct run *u, struct meta_inode *i, bool reorders);
 void writeback_finalize_now(struct run *u, struct meta_inode *i);
-/* Is the file a log, by its name or because a writer has it open with O_APPEND? Any prefix of a log is a good version. */
+/* Is the file a log, by its name or because a writer has it open with O_APPEND? Any prefix of a log is a good
+ * version. */
 bool writeback_is_log(const struct run *u, const struct meta_inode *i);
 
 /* Can the last finalized version be read from the file? If the file was never finalized, its version is its object. */

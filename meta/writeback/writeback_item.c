@@ -54,7 +54,8 @@ static void note_queued_above(struct writeback_item *t, const struct meta_inode 
         t->guard = dir->id;
 }
 
-/* Builds the key of the item's path from the inode upwards. A directory above it that intends to move counts as moved. */
+/* Builds the key of the item's path from the inode upwards. A directory above it that intends to move counts as
+ * moved. */
 int writeback_item_path(struct writeback_item *t, int (*amend)(struct run *, struct meta_inode *),
                         char bytes[META_UFS_AT_MAX], struct text *ret)
 {

@@ -343,7 +343,8 @@ struct text writeback_name_of(const struct meta_inode *i);
 /* Does the directory's mode keep its group or others out? A store may create a missing directory implicitly, open to
  * everybody. So a private directory has to arrive before its files. */
 bool writeback_is_private(const struct meta_inode *i);
-/* Is this a directory whose new mode or owner a bucket lacks? That bucket may be another cluster, which enforces them. */
+/* Is this a directory whose new mode or owner a bucket lacks? That bucket may be another cluster, which enforces
+ * them. */
 bool writeback_has_new_rights(const struct run *u, const struct meta_inode *i);
 
 /*

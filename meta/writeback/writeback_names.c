@@ -2,8 +2,9 @@
 /*
  * Refuses a new name whose key the store cannot hold (attachment/attachment_key.h).
  *
- * A rename can also make the keys below a directory too long. The leader checks the names that it knows there, up to a limit. With --rw,
- * a worker finds any other such key, and the rename is undone. In mode fs, such a file is blocked (ledger_plan.c).
+ * A rename can also make the keys below a directory too long. The leader checks the names that it knows there, up to a
+ * limit. With --rw, a worker finds any other such key, and the rename is undone. In mode fs, such a file is blocked
+ * (ledger_plan.c).
  */
 #include <dirent.h>
 

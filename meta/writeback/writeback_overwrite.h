@@ -9,7 +9,8 @@
  *         the successor may overwrite it. If another file needs its key, it moves to a staging key.
  *      2. A step that inherits and a step that may move the original never run at the same time.
  *      3. An inode leaves the chain if it has no original and will write no object before its successor.
- *      4. In a queue from below feature level 13, an inode can be its own predecessor. The original is then its obsolete object.
+ *      4. In a queue from below feature level 13, an inode can be its own predecessor. The original is then its
+ *         obsolete object.
  *      5. An inode with headers that the store still lacks (writeback_record.h) passes them on before it leaves, and
  *         before its successor inherits.
  */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tracks which extended attributes write-back has to set or remove in the store (base/syntax/xattr_changes.h). Write-back must
- * leave all others alone, since other programs may have set them in the store. A row beside the attributes lists the
- * changed names, until the store has the changes.
+ * Tracks which extended attributes write-back has to set or remove in the store (base/syntax/xattr_changes.h).
+ * Write-back must leave all others alone, since other programs may have set them in the store. A row beside the
+ * attributes lists the changed names, until the store has the changes.
  *
  * The row needs no feature level: older masters hide it, and delete it with its inode. But they change attributes
  * without updating the row. So the row has a digest of the attributes. If the digest does not match, or the row is

@@ -26,9 +26,11 @@ bool attachment_has_unsaved(const struct rec_writeback_attachment *a, struct tex
 bool attachment_has_directories(struct text uri);
 
 /* A marker is a file that signals to readers that the older files in its scope are complete. The scope is the directory
- * in which the marker's pattern begins, and everything below it. If several patterns match, the widest scope applies. */
+ * in which the marker's pattern begins, and everything below it. If several patterns match, the widest scope
+ * applies. */
 #define MARKER_NAMES_MAX 3u /* path components in a pattern */
-/* Returns whether this is the key of a marker. *ret_scope (may be NULL) receives the prefix of the keys in its scope. */
+/* Returns whether this is the key of a marker. *ret_scope (may be NULL) receives the prefix of the keys in its
+ * scope. */
 bool attachment_key_is_marker(const struct attachment_writeback *m, struct text key, struct text *ret_scope);
 /* Returns whether a component of this key is a staging name: the temporary name under which write-back keeps a file's
  * data, or the directory of its segments, in the store. */

@@ -5,8 +5,8 @@
  *
  * - When a worker reports an early attempt and the file is closed by then, wanted_end in the response is the file's
  *   size.
- * - A task with an upload id and without WRITEBACK_AGAIN follows an early attempt of the same worker. So the object is not complete, and
- *   nobody has replaced that worker's parts.
+ * - A task with an upload id and without WRITEBACK_AGAIN follows an early attempt of the same worker. So the object is
+ *   not complete, and nobody has replaced that worker's parts.
  */
 #pragma once
 

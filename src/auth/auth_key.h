@@ -7,8 +7,8 @@
  *      CV 3F09A1 5D41402ABC4B 7E2C9B10F3D8 : 64 hexadecimal digits
  *         issuer holder       serial
  *
- * A cluster key is random, and its holder and serial are zeros. The secret of a client key is HMAC-SHA-256 of its id under the cluster
- * key that issued it. So every daemon can check a proof, and the masters store no secret. Any thread.
+ * A cluster key is random, and its holder and serial are zeros. The secret of a client key is HMAC-SHA-256 of its id
+ * under the cluster key that issued it. So every daemon can check a proof, and the masters store no secret. Any thread.
  */
 #pragma once
 

@@ -5,7 +5,8 @@
  * damaged, the ring keeps its previous content. The keys lie in memory that core dumps leave out. Any thread. NULL is a
  * ring of an open cluster without keys.
  *
- * A daemon has the cluster key: cluster.key_file, or cluster.key beside its configuration. A client takes the first of these that is named:
+ * A daemon has the cluster key: cluster.key_file, or cluster.key beside its configuration. A client takes the first of
+ * these that is named:
  *
  *      the option key, the option key_file, $CURVINE_KEY, $CURVINE_KEY_FILE, cluster.key_file
  *

@@ -30,7 +30,7 @@ char *auth_token_make_for_hub(const struct auth_key *k, uint64_t ends_s, const c
 /* Parses a token in Hadoop's form or in the "hf_" form. Returns false if the text is no token of ours. */
 bool auth_token_parse(const char *text, struct auth_token *ret);
 
-/* Verifies a token's proof. hub: the path of the attachment whose Hub API is called; NULL: the request is for WebHDFS. A
- * token for WebHDFS has all rights of its key, so it also serves for every Hub API. The proof decides that, since the
+/* Verifies a token's proof. hub: the path of the attachment whose Hub API is called; NULL: the request is for WebHDFS.
+ * A token for WebHDFS has all rights of its key, so it also serves for every Hub API. The proof decides that, since the
  * holder can change a token's form. */
 bool auth_token_check(const struct auth_token *t, const struct auth_key *k, const char *hub);

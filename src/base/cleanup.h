@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Scope cleanup. A variable marked cleanup(fn) is passed to fn(&variable) when its scope ends, so every early return
- * frees it. take(x) moves the value out and leaves the empty value behind, which makes a transfer of ownership visible. */
+ * frees it. take(x) moves the value out and leaves the empty value behind, which makes a transfer of ownership
+ * visible. */
 #pragma once
 
 #include <stdlib.h>

@@ -17,7 +17,8 @@ enum cv_error {
  * is static or thread-local. */
 const char *cv_error_name(int code);
 
-/* Returns the message for users: "no such file or directory". Takes either sign. The result is static or thread-local. */
+/* Returns the message for users: "no such file or directory". Takes either sign. The result is static or
+ * thread-local. */
 const char *cv_error_text(int code);
 
 /* Returns the positive errno that an application gets for this code. Takes either sign. */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A pool of threads for tasks that mostly wait for responses. A thread starts when a task finds none idle, and idle
- * threads exit. Work whose result belongs to an event loop uses io_work() instead. Any thread may call these functions. */
+ * threads exit. Work whose result belongs to an event loop uses io_work() instead. Any thread may call these
+ * functions. */
 #pragma once
 
 #include <pthread.h>

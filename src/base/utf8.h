@@ -10,7 +10,8 @@
 size_t utf8_length(const unsigned char *p);
 
 /* Appends the text of a file as UTF-8 without a byte order mark and with Unix line ends, and then a zero that ret->n
- * does not count. Errors: -EILSEQ the file is not such text, `why` explains that, and *ret_line is the line; -ENOMEM. */
+ * does not count. Errors: -EILSEQ the file is not such text, `why` explains that, and *ret_line is the line;
+ * -ENOMEM. */
 int utf8_read(const void *file, size_t n, struct buf *ret, uint32_t *ret_line, char *why, size_t why_size);
 
 /* Returns the first character of s that resembles another one, such as a no-break space or a typographic quote, or

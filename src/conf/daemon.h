@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The shared part of every daemon's main(): command line, configuration, log, signals, the service manager, the HTTP port.
+ * The shared part of every daemon's main(): command line, configuration, log, signals, the service manager, the HTTP
+ * port.
  *
  *     int main(int argc, char **argv)
  *     {
@@ -60,7 +61,8 @@ struct daemon_program {
     /* Called by the watchdog on the main thread, and by /healthz on the HTTP thread. Returns 0, or a negative code when
      * only a restart helps. */
     int (*healthy)(void *arg);
-    /* Called by /readyz, on the HTTP thread. Returns 0, or a negative code with the reason in `why` ("no leader yet"). */
+    /* Called by /readyz, on the HTTP thread. Returns 0, or a negative code with the reason in `why` ("no leader
+     * yet"). */
     int (*ready)(void *arg, char *why, size_t why_size);
     /* Appends the page /status as one JSON value, on the HTTP thread. Returns 0 or a negative code. */
     int (*status)(void *arg, struct buf *out);
@@ -84,7 +86,8 @@ void daemon_options_first(int argc, char **argv);
 char **daemon_arguments(const struct daemon *d);
 
 /* Parses the `count` arguments from daemon_arguments() for a daemon that formats its directory: "format --cluster ID
- * [--dir DIR] [--open]", or "whose [--dir DIR]", which sets *ret_cluster to NULL. Without --dir, *ret_dir is unchanged. Errors:
+ * [--dir DIR] [--open]", or "whose [--dir DIR]", which sets *ret_cluster to NULL. Without --dir, *ret_dir is unchanged.
+ * Errors:
  * -EINVAL the arguments are something else (getopt may have printed a message). */
 int daemon_format_arguments(int count, char **arguments, const char **ret_cluster, const char **ret_dir,
                             bool *ret_open);

@@ -9,8 +9,8 @@
  *
  *     name      key in the file and field of the struct; unit last (_ms, _bytes, _max)
  *     type      bool | u32 | u64 | size (bytes) | space (a size or a percentage) | rate (a size, or auto) |
- *               duration (ms) | text | list (of text); and text of a certain form: host (to listen on, without a port) |
- *               address (host:port or unix:/path; the port may be left out) | addresses (a list of them) | path
+ *               duration (ms) | text | list (of text); and text of a certain form: host (to listen on, without a port)
+ *               | address (host:port or unix:/path; the port may be left out) | addresses (a list of them) | path
  *     default, low, high   as people write them: 3s, 64MiB, 100, true, "text", "a, b". For text low and high bound the
  *               length, for lists the number of elements.
  *     help      one line, lower case, no full stop

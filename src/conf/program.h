@@ -13,7 +13,8 @@
  * Slurm signals all its processes, and cv run still needs the daemons for its uploads. */
 bool program_obeys(uint32_t sender);
 
-/* Returns the path of a program if it is beside this one, as in build/bin and /usr/bin, or else its bare name, for PATH. */
+/* Returns the path of a program if it is beside this one, as in build/bin and /usr/bin, or else its bare name, for
+ * PATH. */
 void program_path(const char *name, char *out, size_t size);
 
 /* Runs argv[0] to its end, and returns its exit status. `ret` gets the beginning of its stdout, zero-terminated, and

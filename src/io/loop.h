@@ -168,7 +168,8 @@ static inline void loop_timer_init(struct loop_timer *timer, void (*fire)(struct
     *timer = (struct loop_timer){.fire = fire};
 }
 
-/* Starts the timer for at_ns by clock_ns(). A time in the past fires in the next iteration. A running timer is moved. */
+/* Starts the timer for at_ns by clock_ns(). A time in the past fires in the next iteration. A running timer is
+ * moved. */
 void loop_timer_start(struct loop *loop, struct loop_timer *timer, uint64_t at_ns);
 
 /* Stops the timer, if it runs. */

@@ -11,7 +11,8 @@ struct loop_group;
 
 /* Creates a group of up to `count` loops with these options, named NAME0, NAME1 and so on. Errors: -ENOMEM. */
 int loop_group_new(struct loop *owner, const struct loop_options *options, uint32_t count, struct loop_group **ret);
-/* Stops and frees the loops, after they have run what was posted. Call it when the owner has ended, before loop_free(). */
+/* Stops and frees the loops, after they have run what was posted. Call it when the owner has ended, before
+ * loop_free(). */
 struct loop_group *loop_group_free(struct loop_group *g);
 
 struct loop_choice {

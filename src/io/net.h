@@ -40,8 +40,8 @@ bool net_is_unix(const struct net_address *address);
 uint16_t net_port(const struct net_address *address);
 
 /* Creates a listening socket. For TCP it has SO_REUSEADDR, and accepted sockets inherit TCP_NODELAY. "[::]" accepts
- * both IPv4 and IPv6, and only IPv4 if the kernel has no IPv6. For unix, `mode` is that of the socket file, and a stale file is replaced. Errors: -EADDRINUSE somebody listens there;
- * -EACCES; -EADDRNOTAVAIL. */
+ * both IPv4 and IPv6, and only IPv4 if the kernel has no IPv6. For unix, `mode` is that of the socket file, and a stale
+ * file is replaced. Errors: -EADDRINUSE somebody listens there; -EACCES; -EADDRNOTAVAIL. */
 int net_listen(const struct net_address *address, mode_t mode, int *ret);
 
 /* Like net_listen(), but waits up to 2 s while the address is in use. When a process with io_uring is killed, the
@@ -78,8 +78,8 @@ int net_keepalive(int fd, int idle_s);
 int net_give_up(int fd, uint32_t unacknowledged_ms);
 
 /* Descriptors over a unix socket (SCM_RIGHTS). net_put_fds makes message carry n descriptors, for io_sendmsg; control
- * stays until the op is done, and so do the descriptors, which remain the caller's. net_fd_prepare makes message ready to
- * receive some; net_take_fds moves what arrived to fds (the caller's from then on), closing what is above limit.
+ * stays until the op is done, and so do the descriptors, which remain the caller's. net_fd_prepare makes message ready
+ * to receive some; net_take_fds moves what arrived to fds (the caller's from then on), closing what is above limit.
  * Returns how many. Errors: -EMFILE some were lost on the way (those that came are closed). */
 #define NET_FDS_MAX 16
 union net_control {

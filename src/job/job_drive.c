@@ -2,7 +2,8 @@
 /*
  * Runs a job, such as a load or a copy, in passes over its files, and stores its checkpoints (job_drive.h).
  *
- * cv drives a job on the cache while it waits for it. A worker drives every copy and every detached job, and hands them over when it stops.
+ * cv drives a job on the cache while it waits for it. A worker drives every copy and every detached job, and hands them
+ * over when it stops.
  *
  * The driver walks the files in the order of their paths. A checkpoint has a cursor, which passes a file only when that
  * file and all before it have ended. So the counts of files, bytes and failures are exact after any number of

@@ -69,8 +69,8 @@ int job_end_path(const struct job_end *e, const char *name, char path[JOB_PATH_S
 /* Gets the attributes of a name. The name "" is the directory itself. Errors: -ENOENT. */
 int job_end_stat(const struct job_end *e, const char *name, struct job_entry *ret, char *why);
 
-/* Appends the extended attributes of a store's file to `list` (base/syntax/xattr_list.h). Returns 1 if the file also has an
- * ACL. */
+/* Appends the extended attributes of a store's file to `list` (base/syntax/xattr_list.h). Returns 1 if the file also
+ * has an ACL. */
 int job_end_xattrs(const struct job_end *e, const char *name, struct buf *list, char *why);
 
 /* Blocking forms of ufs_write(), and of one page of a recursive ufs_list(), which returns 1 if more follows. The end

@@ -3,9 +3,9 @@
  * Resolves the paths that the user gave to a job into the job's items, one for each file. Each lookup may be a request
  * to a bucket, so many run at once.
  *
- * The leader either lists a directory or sends a HEAD for each file (master_import_plan.c). For 13 files or more in a directory, the job
- * pays at most twice the price of the cheaper method. It may pay more with -r, times=metadata, attributes=metadata, prefetch=no,
- * or a max_staleness below 1 s.
+ * The leader either lists a directory or sends a HEAD for each file (master_import_plan.c). For 13 files or more in a
+ * directory, the job pays at most twice the price of the cheaper method. It may pay more with -r, times=metadata,
+ * attributes=metadata, prefetch=no, or a max_staleness below 1 s.
  */
 #include <stdio.h>
 

@@ -127,8 +127,8 @@ struct job_layout job_layouts_find(struct job_pass *p, const struct job_item *it
 int job_digest_find_hubs(struct job_pass *p);
 bool job_digest_is_hub(const struct job_pass *p, uint32_t attachment);
 
-/* Reads a hub's file from the cache, and drops it if it lacks the listed SHA-256. Errors: -CV_BAD_CHECKSUM, and those of
- * a read, each with a note. */
+/* Reads a hub's file from the cache, and drops it if it lacks the listed SHA-256. Errors: -CV_BAD_CHECKSUM, and those
+ * of a read, each with a note. */
 int job_digest_check(struct job_pass *p, struct job_item *item);
 
 /* --- job_workers.c ----------------------------------------------------------------------------------------------- */
@@ -182,8 +182,8 @@ bool job_workers_await_trash(struct job_pass *p);
 
 /* Computes how much the job may pin, with job_workers_query_cache(). Call this before the first item. */
 int job_pin_query_space(struct job_pass *p, struct job_cache_state *ret);
-/* Call this before adding a file of this size. If the file may exceed an estimated budget, waits for the other items and
- * computes the exact budget. */
+/* Call this before adding a file of this size. If the file may exceed an estimated budget, waits for the other items
+ * and computes the exact budget. */
 int job_pin_expect(struct job_pass *p, uint64_t size);
 /* Takes so many bytes from the job's budget for pins. Errors: -CV_NO_SPACE, with a note. */
 int job_pin_admit(struct job_pass *p, struct job_item *item, uint64_t bytes);

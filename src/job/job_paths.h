@@ -2,8 +2,8 @@
 /*
  * Selects a job's files by its list of paths, its filters and its byte range. Does no I/O.
  *
- * In the list each path is a u16 that counts the bytes it shares with the path before, then the rest and a zero. A sorted list of
- * a million paths takes some 10 MB that way.
+ * In the list each path is a u16 that counts the bytes it shares with the path before, then the rest and a zero. A
+ * sorted list of a million paths takes some 10 MB that way.
  */
 #pragma once
 

@@ -24,7 +24,8 @@ void heat_sum(struct heat *h, const struct heat *more);
  * first. */
 void heat_count(struct heat *slots, uint32_t n, const struct heat *more);
 
-/* Moves the inodes to the front, heaviest first, and returns their number. Zero the slots before counting in them again. */
+/* Moves the inodes to the front, heaviest first, and returns their number. Zero the slots before counting in them
+ * again. */
 uint32_t heat_sort(struct heat *slots, uint32_t n);
 
 /* Convert to and from a ROW_HOT of a report. */

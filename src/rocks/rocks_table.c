@@ -6,9 +6,11 @@
  * RocksDB must not report "not in memory" as "not there". Two of its defects do, and test_master_range.c and
  * test_block_index.c check both:
  *
- *  - Iterators of 7.7 to 8.5.0 (Debian 12 has 7.8.3) end early when they check for range deletions. So all reads ignore those (below).
- *  - Before 9.1, a read from memory of a file that is not open gives an empty value (https://github.com/facebook/rocksdb/pull/12443). So
- *    the worker's index keeps all files open, and the master trusts no empty value from memory.
+ *  - Iterators of 7.7 to 8.5.0 (Debian 12 has 7.8.3) end early when they check for range deletions. So all reads ignore
+ *    those (below).
+ *  - Before 9.1, a read from memory of a file that is not open gives an empty value
+ *    (https://github.com/facebook/rocksdb/pull/12443). So the worker's index keeps all files open, and the master
+ *    trusts no empty value from memory.
  */
 #include "rocks/rocks_table.h"
 

@@ -19,13 +19,14 @@
 #include "rocks/rocks_c.h"
 #include "rocks/rocks_error.h"
 
-/* RocksDB's "Write Ahead Log File Format": a record has a fragment in each block that it touches. A fragment's header has a masked
- * CRC32C of type and payload (le32), the payload's length (le16) and the type. */
+/* RocksDB's "Write Ahead Log File Format": a record has a fragment in each block that it touches. A fragment's header
+ * has a masked CRC32C of type and payload (le32), the payload's length (le16) and the type. */
 enum { BLOCK = 32768, HEADER = 7, LENGTH_AT = 4, TYPE_AT = 6, SECTOR = 512 };
 enum fragment_type { FRAGMENT_FULL = 1, FRAGMENT_FIRST, FRAGMENT_MIDDLE, FRAGMENT_LAST };
 enum { RECORD_HEAD = 12, TAG_LOG_NUMBER = 2 };
 
-/* The result of scanning a file up to its first fault. All zero if the file cannot be read, which RocksDB then reports. */
+/* The result of scanning a file up to its first fault. All zero if the file cannot be read, which RocksDB then
+ * reports. */
 struct scan {
     size_t records_end, tail_bytes;
     bool whole, torn, zero_header; /* what follows the last record: nothing, a torn record, a header of zeros */

@@ -3,9 +3,9 @@
  * Detects and removes the partly written (*torn*) records that a power cut leaves in RocksDB's write-ahead log and
  * MANIFEST.
  *
- * RocksDB accepts a file that ends in the middle of a record. But ext4 can store the new size before the data, and the missing sectors
- * then read as zeros. RocksDB calls that corruption. We call a record torn if its first bad fragment touches a sector of zeros, and no
- * record begins behind it. Anything else is damage. These calls read whole files.
+ * RocksDB accepts a file that ends in the middle of a record. But ext4 can store the new size before the data, and the
+ * missing sectors then read as zeros. RocksDB calls that corruption. We call a record torn if its first bad fragment
+ * touches a sector of zeros, and no record begins behind it. Anything else is damage. These calls read whole files.
  */
 #pragma once
 

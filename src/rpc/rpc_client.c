@@ -681,8 +681,8 @@ static void begin_step(struct rpc_client *c, enum client_state step)
 
 static void connect_resolved(struct rpc_client *c, int result);
 
-/* Goes on with the name's next address, which gets a timeout of its own. That is short unless the address is the last, so
- * that a caller with a short deadline gets past a silent address. Returns false if there is none. */
+/* Goes on with the name's next address, which gets a timeout of its own. That is short unless the address is the last,
+ * so that a caller with a short deadline gets past a silent address. Returns false if there is none. */
 static bool try_next_address(struct rpc_client *c)
 {
     if (c->closing || c->candidates_tried == c->candidate_count)

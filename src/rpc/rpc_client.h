@@ -3,8 +3,8 @@
  * An RPC client on one loop: one address, one connection, and many calls in flight, whose responses come in any order.
  *
  * It connects by itself, and again when the connection is lost (first at once, then with backoff and jitter up to 1 s).
- * Calls made while it is disconnected wait for the connection until their deadline; a failed attempt to connect fails those that wait.
- * The caller decides which address to use, and whether to try again. Owner: the loop.
+ * Calls made while it is disconnected wait for the connection until their deadline; a failed attempt to connect fails
+ * those that wait. The caller decides which address to use, and whether to try again. Owner: the loop.
  */
 #pragma once
 

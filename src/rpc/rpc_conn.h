@@ -9,8 +9,8 @@
  *      receiving   frames are parsed in the receive buffer and given to frame() one after the other; header checksum,
  *                  sizes and body checksum have been checked. Anything wrong closes the connection.
  *      bounds      a peer may stop reading. When send_high bytes wait for it, the responding end (hold_when_congested)
- *                  stops receiving until half of them are gone, so it takes no further requests. Only one end may do so,
- *                  otherwise both could wait for each other. At send_max bytes the connection is closed.
+ *                  stops receiving until half of them are gone, so it takes no further requests. Only one end may do
+ *                  so, otherwise both could wait for each other. At send_max bytes the connection is closed.
  *
  * Owner: the loop; every function runs on it. Data that is sent carries its own checksum, described by its message.
  */
@@ -110,9 +110,9 @@ struct rpc_guard *rpc_conn_guard(const struct rpc_conn *c);
 void rpc_conn_pass(struct rpc_conn *c, const struct rpc_frame *f);
 
 struct ssl_st;
-/* Starts TLS. Call it from the guard's frame(), or after that has paused the connection. What is queued already is sent in clear, and everything after it is
- * encrypted. Nothing may be sent until secured(). Takes ownership of the session. Errors: -CV_BAD_MESSAGE the other end
- * has sent further bytes in clear; -ENOMEM. */
+/* Starts TLS. Call it from the guard's frame(), or after that has paused the connection. What is queued already is sent
+ * in clear, and everything after it is encrypted. Nothing may be sent until secured(). Takes ownership of the session.
+ * Errors: -CV_BAD_MESSAGE the other end has sent further bytes in clear; -ENOMEM. */
 int rpc_conn_start_tls(struct rpc_conn *c, struct ssl_st *session);
 
 /* Returns the peer as text: its address, or for unix sockets "unix:pid". */
@@ -136,8 +136,8 @@ bool rpc_conn_congested(const struct rpc_conn *c);
 /* From now on, the connection's queued bytes count in *sum, which other connections may share. NULL stops that. */
 void rpc_conn_count_queued(struct rpc_conn *c, uint64_t *sum);
 
-/* --- sending: all return 0, or -CV_CLOSED, -CV_BUSY (send_max), -ENOMEM, -CV_FRAME_TOO_BIG, and then nothing is queued.
- * header: type, flags, request_id, aux, incarnation, index; the rest is filled in. --- */
+/* --- sending: all return 0, or -CV_CLOSED, -CV_BUSY (send_max), -ENOMEM, -CV_FRAME_TOO_BIG, and then nothing is
+ * queued. header: type, flags, request_id, aux, incarnation, index; the rest is filled in. --- */
 
 /* Queues a message. If desc and record are NULL, it has no body. */
 int rpc_conn_send(struct rpc_conn *c, const struct frame_header *header, const struct wire_desc *desc,

@@ -2,12 +2,13 @@
 /*
  * Declares the private state of an RPC connection, which the files rpc_conn*.c share.
  *
- * The send queue is a list of segments: buffers of our own that small frames are appended to, lent memory, and ranges of
- * files. A flush gives the memory segments at the head of the queue to one sendmsg; a file segment is sent alone by
+ * The send queue is a list of segments: buffers of our own that small frames are appended to, lent memory, and ranges
+ * of files. A flush gives the memory segments at the head of the queue to one sendmsg; a file segment is sent alone by
  * sendfile. A segment that is being sent is not appended to.
  *
- * Frames arrive in a buffer of the connection. A larger frame gets a separate buffer of its size, from where its bulk is
- * received without another copy, and which frame() may keep. Nothing may touch the buffer while a receive is in flight:
+ * Frames arrive in a buffer of the connection. A larger frame gets a separate buffer of its size, from where its bulk
+ * is received without another copy, and which frame() may keep. Nothing may touch the buffer while a receive is in
+ * flight:
  * frames are parsed only when none is.
  */
 #pragma once

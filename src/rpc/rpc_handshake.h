@@ -12,12 +12,13 @@
  *        <---------------------- auth_verdict: HMAC
  *        <---------------------- the response to the greeting
  *
- * This is mutual authentication in three passes (ISO/IEC 9798-4). Both proofs cover the greeting, the challenge and the binding of the TLS
- * session (RFC 9266). So a proof is of no use on another connection, and nobody in between can take TLS away.
+ * This is mutual authentication in three passes (ISO/IEC 9798-4). Both proofs cover the greeting, the challenge and the
+ * binding of the TLS session (RFC 9266). So a proof is of no use on another connection, and nobody in between can take
+ * TLS away.
  *
  * With keys, masters and journals always choose TLS. A worker chooses it in the mode ACCESS_TLS, and for a client whose
- * greeting asks for it. Every connection that may carry a secret asks. Otherwise somebody in between could have a worker
- * prove the key in place of the master, and then read the requests in clear.
+ * greeting asks for it. Every connection that may carry a secret asks. Otherwise somebody in between could have a
+ * worker prove the key in place of the master, and then read the requests in clear.
  *
  * Afterwards both ends check once a second that the connection is still allowed. It ends when its key was revoked or
  * has expired, when the key files have changed, or when the cluster's mode no longer allows it. Owner: the connection,
@@ -29,15 +30,15 @@
 #include "auth/auth_ring.h"
 #include "rpc/rpc_conn.h"
 
-/* Both ends wait this much longer for a handshake whose TLS has begun. The peer is alive then, and another attempt would
- * repeat the expensive part. */
+/* Both ends wait this much longer for a handshake whose TLS has begun. The peer is alive then, and another attempt
+ * would repeat the expensive part. */
 #define RPC_TLS_PATIENCE_MS 15000
 
 #define RPC_GREETING_MAX 16384 /* bytes in the body of a frame before a connection is admitted */
 
-/* Paces the TLS handshakes of one loop. When thousands of clients connect at once, handshakes that all run together would
- * all time out, and delay the requests of other clients. So only a few begin at a time. The newest greeting goes first,
- * because the client of an old one may give up before the work is of use. */
+/* Paces the TLS handshakes of one loop. When thousands of clients connect at once, handshakes that all run together
+ * would all time out, and delay the requests of other clients. So only a few begin at a time. The newest greeting goes
+ * first, because the client of an old one may give up before the work is of use. */
 struct rpc_handshake_queue {
     struct loop *loop;
     struct list waiting;
@@ -65,7 +66,8 @@ struct rpc_accept {
 int rpc_handshake_accept(struct loop *loop, struct rpc_conn *c, const struct rpc_accept *options);
 
 /* Runs the client's handshake on a new connection: fills in the greeting's nonce, and sends it. The first frame that
- * comes is the response. address: as it was dialed. wants_tls: the connection may carry secrets. Errors: those of rpc_conn_send(). */
+ * comes is the response. address: as it was dialed. wants_tls: the connection may carry secrets. Errors: those of
+ * rpc_conn_send(). */
 int rpc_handshake_connect(struct loop *loop, struct rpc_conn *c, struct auth_ring *ring, const char *address,
                           bool wants_tls, const struct frame_header *header, const void *greeting);
 

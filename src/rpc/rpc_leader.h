@@ -7,7 +7,8 @@
  *      IDLE ──find──► SEARCHING ──────────────► KNOWN: found(c) ─── its connection ends ──────────► SEARCHING: lost()
  *                     all are queried at once,    │
  *                     again after 10..50 ms       │ silent for SILENT_MS with calls in flight: the others are queried;
- *                                                 └─ if one of them serves: lost(), the connection is dropped, found(other)
+ *                                                 └─ if one of them serves: lost(), the connection is dropped,
+ *                                                 found(other)
  *
  * A follower names the leader. If that is a new TCP address, it is queried too from then on.
  *

@@ -2,10 +2,10 @@
 /*
  * An RPC server on one loop: listeners, connections, requests in flight.
  *
- * After the handshake and HELLO every request frame becomes a struct rpc_request and is given to request(). One rpc_respond*() call
- * responds to it, now or later, in any order; body and data stay with the request until then. Any thread may work on a
- * request, but receiving it and responding happen on the loop: come back with loop_post() of the job inside the request.
- * Every request needs a response, even when nobody waits any more (the response is dropped).
+ * After the handshake and HELLO every request frame becomes a struct rpc_request and is given to request(). One
+ * rpc_respond*() call responds to it, now or later, in any order; body and data stay with the request until then. Any
+ * thread may work on a request, but receiving it and responding happen on the loop: come back with loop_post() of the
+ * job inside the request. Every request needs a response, even when nobody waits any more (the response is dropped).
  *
  * The owner checks with auth_permits() that the principal may send a request.
  *
@@ -61,8 +61,8 @@ struct rpc_server_options {
     int (*admit)(struct auth_principal *p, void *user);
     /* Receives one request. */
     void (*request)(struct rpc_request *q, void *user);
-    /* Runs after a valid HELLO, before its response: may refuse (a negative code; reason in response->reason) and may fill in
-     * more. May be NULL. */
+    /* Runs after a valid HELLO, before its response: may refuse (a negative code; reason in response->reason) and may
+     * fill in more. May be NULL. */
     int (*hello)(struct rpc_peer *peer, const struct msg_hello *hello, struct msg_hello_response *response, void *user);
     /* Called when rpc_respond() or rpc_respond_body() is about to respond. desc is NULL when the response is empty
      * or encoded already. May be NULL. */
@@ -107,7 +107,8 @@ uint32_t rpc_server_in_flight(const struct rpc_server *s);   /* an approximate c
  * wait or renews the session. */
 void rpc_request_park(struct rpc_request *q);
 
-/* --- responding, on the loop; q is gone afterwards. error: 0 or a negative code. index: the log index that the response depends on. --- */
+/* --- responding, on the loop; q is gone afterwards. error: 0 or a negative code. index: the log index that the
+ * response depends on. --- */
 void rpc_respond(struct rpc_request *q, int error, uint64_t index, const struct wire_desc *desc, const void *record);
 void rpc_respond_body(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n);
 void rpc_respond_body_data(struct rpc_request *q, int error, uint64_t index, const void *body, uint32_t n,

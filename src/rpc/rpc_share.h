@@ -3,8 +3,8 @@
  * Limits each client to a fair share of a server's event loop. A client is the holder of a key at one address, or a
  * user of this host. Daemons are not limited.
  *
- * Only counts are kept. The server stops reading a connection whose client is beyond its share, so nothing is refused and the
- * requests wait in the client's own memory.
+ * Only counts are kept. The server stops reading a connection whose client is beyond its share, so nothing is refused
+ * and the requests wait in the client's own memory.
  */
 #pragma once
 

@@ -9,14 +9,15 @@
  *      ufs_get(u, &op, key, identity, offset, length, piece, done);
  *
  * A ufs belongs to one loop; everything runs on it and nothing blocks it. An operation is a struct ufs_op, embedded in
- * the caller's state. A call below starts it, and its done function runs exactly once, later, on the loop. op->result is 0
- * or a negative code, and then op->message describes the request, its response and the remedy.
+ * the caller's state. A call below starts it, and its done function runs exactly once, later, on the loop. op->result
+ * is 0 or a negative code, and then op->message describes the request, its response and the remedy.
  *
  * Keys are relative to the URI's prefix, without a leading '/', and are what the store calls the object. ufs_escape.h
  * maps them to names in the namespace. The ufs retries transient failures (connections, 429, 5xx) with backoff and
  * jitter, until op->deadline_ns or while a caller waits (struct ufs_watch). It counts every request by verb.
  *
- * A request fails if the response exceeds one of these limits. But a link that is too long is ignored, and an error text is truncated.
+ * A request fails if the response exceeds one of these limits. But a link that is too long is ignored, and an error
+ * text is truncated.
  *
  *      headers                                                     1 MiB
  *      a page of a bucket's listing                                32 MiB
@@ -106,7 +107,8 @@ void ufs_cursor_fini(struct ufs_cursor *c);
 /* Lets a waiting caller see the progress of its operations, and keep their retries going. */
 struct ufs_watch {
     _Atomic uint64_t progress_ns; /* when the store last advanced one of the operations. A file thread may set it */
-    /* While this returns true, transient failures are retried beyond the deadline and the usual attempts. May be NULL. */
+    /* While this returns true, transient failures are retried beyond the deadline and the usual attempts. May be
+     * NULL. */
     bool (*is_awaited)(struct ufs_watch *w);
 };
 
@@ -151,7 +153,8 @@ struct ufs_op {
 
 /* Parses and checks the URI and the parameters, without a request to the store. `message` receives the reason of a
  * failure. The parameters are copied.
- * Errors: -EPROTONOSUPPORT unknown scheme; -EINVAL malformed URI, unknown, repeated, missing or bad parameter; -ENOMEM. */
+ * Errors: -EPROTONOSUPPORT unknown scheme; -EINVAL malformed URI, unknown, repeated, missing or bad parameter;
+ * -ENOMEM. */
 int ufs_open(struct loop *loop, const char *uri, const struct ufs_param *params, unsigned n, struct ufs **ret,
              char *message, size_t message_size);
 
@@ -193,10 +196,11 @@ bool ufs_is_cluster(const struct ufs *u);
  * directory's own marker object. */
 void ufs_stat(struct ufs *u, struct ufs_op *op, struct text key, void (*done)(struct ufs_op *));
 
-/* Lists the entries of a directory (prefix: "" or with a final '/'), or of everything below it when recursive, in the order of
- * keys, beginning after the key `after` (empty: from the start). max 0: to the end; otherwise about as many, then op->more.
- * An object that is named like the prefix itself ("a/") is listed when it has content; an empty one is only a marker.
- * Streamed page by page: memory does not grow with the listing. A recursive listing of a bucket without folders takes any prefix.
+/* Lists the entries of a directory (prefix: "" or with a final '/'), or of everything below it when recursive, in the
+ * order of keys, beginning after the key `after` (empty: from the start). max 0: to the end; otherwise about as many,
+ * then op->more. An object that is named like the prefix itself ("a/") is listed when it has content; an empty one is
+ * only a marker. Streamed page by page: memory does not grow with the listing. A recursive listing of a bucket without
+ * folders takes any prefix.
  *
  * A listing continues by repeating the call with the same op->cursor, also after an error. Without UFS_LISTS_SORTED, a
  * key that the listing seems to have skipped may still come, and `after` may lose keys.
@@ -227,7 +231,7 @@ bool ufs_may_prefetch(const struct ufs *u);
 uint64_t ufs_last_contact_ns(const struct ufs *u); /* returns when the store last made progress; 0: never */
 const char *ufs_verb_name(enum ufs_verb verb);
 
-/* From now on this process opens file:// stores only in these directories; with none, anywhere. Call it before the first ufs_open().
- * The list is borrowed until the process ends. */
+/* From now on this process opens file:// stores only in these directories; with none, anywhere. Call it before the
+ * first ufs_open(). The list is borrowed until the process ends. */
 void ufs_confine_files(char *const *directories, uint32_t count);
 bool ufs_files_are_confined(void);

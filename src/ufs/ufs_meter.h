@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counts the requests of this process to stores, by URI. Every ufs counts here, on whichever loop it runs. Any thread. */
+/* Counts the requests of this process to stores, by URI. Every ufs counts here, on whichever loop it runs. Any
+ * thread. */
 #pragma once
 
 #include "wire/message.h"

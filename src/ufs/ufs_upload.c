@@ -16,8 +16,8 @@
  * of the base is for stores that copy parts without checking their source. If the store refuses parts for the key, the
  * uploader drops those that other programs have left there. If that does not help, it sends the object in one request.
  *
- * Files above part_size (16 MiB) are uploaded in parts of that size. Files above 156 GiB get larger parts. If the upload of
- * such a file began while it grew, only its last tenth of the parts is larger, so that no part travels twice.
+ * Files above part_size (16 MiB) are uploaded in parts of that size. Files above 156 GiB get larger parts. If the
+ * upload of such a file began while it grew, only its last tenth of the parts is larger, so that no part travels twice.
  */
 #include "ufs/ufs_upload.h"
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The uploader writes one whole object, up to ufs_object_bytes_max(). A small object takes one request. A large one goes in parts,
- * several at once, and can be resumed. The store copies the ranges that it already has. Conditions, tags and errors:
+ * The uploader writes one whole object, up to ufs_object_bytes_max(). A small object takes one request. A large one
+ * goes in parts, several at once, and can be resumed. The store copies the ranges that it already has. Conditions, tags
+ * and errors:
  * ufs_write.h.
  *
  *      upload:   .key, .size, .source
@@ -18,7 +19,8 @@
 #include "ufs/ufs_write.h"
 #include "wire/objects.h"
 
-/* An upload that begins before its size is known sends at most this many parts. The other numbers stay free for larger ones. */
+/* An upload that begins before its size is known sends at most this many parts. The other numbers stay free for larger
+ * ones. */
 #define UFS_EARLY_PARTS_MAX (UFS_PARTS_MAX / 10 * 9)
 
 /* The caller embeds this struct, zeroes it and fills the input. The input's pointers must stay valid until done. */
@@ -98,7 +100,8 @@ void ufs_upload_grow(struct ufs_upload *up, uint64_t size);
 /* Cancels the upload. done runs with -ECANCELED, unless the upload finishes first. */
 void ufs_upload_cancel(struct ufs_upload *up);
 
-/* Returns the size of all parts but the last, for an object of this size. An object that is no larger takes one request. */
+/* Returns the size of all parts but the last, for an object of this size. An object that is no larger takes one
+ * request. */
 uint64_t ufs_upload_part_bytes(const struct ufs *u, uint64_t size);
 
 /* Lays out the parts of an upload that began before its size was known, so that the parts that it has sent stay valid.

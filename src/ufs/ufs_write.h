@@ -5,31 +5,36 @@
  *
  *      ufs_write(u, &op, &(struct ufs_write){.kind = UFS_WRITE_DELETE, .key = key, .expect = &identity}, done);
  *
- * Operations run and end as in ufs.h. An object appears whole or not at all, and missing parent directories appear with it.
+ * Operations run and end as in ufs.h. An object appears whole or not at all, and missing parent directories appear with
+ * it.
  *
- * Conditions. `expect` says what the key must hold: NULL anything, &ufs_absent nothing, else that object. Otherwise the result is
- * -CV_STALE_IDENTITY and nothing changes. Where a store is not known to enforce a condition, we check the key first: then only
- * a change between the two requests goes unnoticed. An ETag without size and time is enough. With `atomic` that
- * check is not enough: if the store does not enforce the condition, the result is -CV_NO_CONDITIONS.
+ * Conditions. `expect` says what the key must hold: NULL anything, &ufs_absent nothing, else that object. Otherwise the
+ * result is -CV_STALE_IDENTITY and nothing changes. Where a store is not known to enforce a condition, we check the key
+ * first: then only a change between the two requests goes unnoticed. An ETag without size and time is enough. With
+ * `atomic` that check is not enough: if the store does not enforce the condition, the result is -CV_NO_CONDITIONS.
  *
  * Lost responses. Each write has a `tag`, an idempotency token that the store keeps with the object. A write whose
  * condition fails because the key already holds its tag and size has succeeded. So a caller that gives the same tag may
  * repeat a write after a crash. After a failure other than -CV_STALE_IDENTITY, or a cancellation, the write may still
  * have happened: ufs_stat() shows that in entry.tag and entry.unfinished.
  *
- * Temporary files. A store that renames writes a file under a hidden name beside its key. A write that fails or is cancelled
- * deletes that file before it ends, which can take a few seconds. UFS_WRITE_SWEEP deletes what a killed process has left.
+ * Temporary files. A store that renames writes a file under a hidden name beside its key. A write that fails or is
+ * cancelled deletes that file before it ends, which can take a few seconds. UFS_WRITE_SWEEP deletes what a killed
+ * process has left.
  *
- * Inheritance. A write changes only what it names. Everything else comes from the *previous* object, which is the source of a copy,
- * or else the one at `previous`: a bucket's headers, metadata, encryption, storage class, tags and ACL; a file's ACL and xattrs.
+ * Inheritance. A write changes only what it names. Everything else comes from the *previous* object, which is the
+ * source of a copy, or else the one at `previous`: a bucket's headers, metadata, encryption, storage class, tags and
+ * ACL; a file's ACL and xattrs.
  *
- * Descriptions. All that a bucket knows of an object besides its bytes is described by lines "name: value\n", with the names of S3's
- * headers in every store: content-type, -encoding, -language, -disposition, cache-control, expires, x-amz-meta-NAME, x-amz-tagging,
- * x-amz-storage-class, x-amz-server-side-encryption*, x-amz-acl, x-amz-checksum-*. Only NAME may have capitals. A write that succeeds
- * names in op->message what the store could not hold. With "x-amz-tagging-directive: COPY", a copy prefers the tags of its source.
+ * Descriptions. All that a bucket knows of an object besides its bytes is described by lines "name: value\n", with the
+ * names of S3's headers in every store: content-type, -encoding, -language, -disposition, cache-control, expires,
+ * x-amz-meta-NAME, x-amz-tagging, x-amz-storage-class, x-amz-server-side-encryption*, x-amz-acl, x-amz-checksum-*. Only
+ * NAME may have capitals. A write that succeeds names in op->message what the store could not hold. With
+ * "x-amz-tagging-directive: COPY", a copy prefers the tags of its source.
  *
- * Errors of all kinds: -CV_STALE_IDENTITY; -EACCES; -EROFS the store only reads; -EOPNOTSUPP see ufs_abilities(); -ENOSPC;
- * -ENAMETOOLONG; -CV_ARCHIVED; -CV_BAD_CHECKSUM; -CV_UNREACHABLE, -CV_DEADLINE, -CV_UFS_FAILED; those of the source.
+ * Errors of all kinds: -CV_STALE_IDENTITY; -EACCES; -EROFS the store only reads; -EOPNOTSUPP see ufs_abilities();
+ * -ENOSPC; -ENAMETOOLONG; -CV_ARCHIVED; -CV_BAD_CHECKSUM; -CV_UNREACHABLE, -CV_DEADLINE, -CV_UFS_FAILED; those of the
+ * source.
  */
 #pragma once
 
@@ -63,7 +68,8 @@ struct ufs_attributes {
     unsigned xattr_count;
     unsigned unchanged;  /* bits of enum ufs_attribute that nobody has set, so the previous object's values stay */
     bool removes_xattrs; /* remove those "user.*" attributes of the previous object that `xattrs` lacks */
-    struct text xattr_changes; /* unless empty, only these xattrs are set or removed (base/syntax/xattr_changes.h). Borrowed */
+    struct text
+        xattr_changes; /* unless empty, only these xattrs are set or removed (base/syntax/xattr_changes.h). Borrowed */
     /* The new object's headers. If set, only a file's owners and ACL are inherited. Borrowed until done. */
     struct text description;
     bool new_content; /* `description` was set for earlier content, so its Content-Encoding may be wrong */
@@ -120,8 +126,9 @@ enum ufs_write_kind {
     UFS_WRITE_SWEEP,
     /* Tests that we may write and delete: creates and removes an object that listings hide. op->message may get a
      * remark. A failed or cancelled probe still removes the object, which can take a few seconds; ufs_close() does not.
-     * With atomic, it fails with -EOPNOTSUPP if the store ignores conditions, unless the parameter "conditions" is given.
-     * With expect, it tests that COMPLETE enforces such a condition, and otherwise fails with -CV_NO_CONDITIONS. */
+     * With atomic, it fails with -EOPNOTSUPP if the store ignores conditions, unless the parameter "conditions" is
+     * given. With expect, it tests that COMPLETE enforces such a condition, and otherwise fails with
+     * -CV_NO_CONDITIONS. */
     UFS_WRITE_PROBE,
 
     /* Uploads in parts. -CV_UPLOAD_GONE: the store does not know upload_id.

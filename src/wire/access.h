@@ -7,7 +7,8 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* The clients that a cluster admits by TCP. The record ACCESS_KEY of the kind RECORD_ACCESS stores the mode as one byte. */
+/* The clients that a cluster admits by TCP. The record ACCESS_KEY of the kind RECORD_ACCESS stores the mode as one
+ * byte. */
 enum access_mode {
     ACCESS_UNSET = 0, /* not decided: each daemon follows its cluster key file */
     ACCESS_OPEN = 1,

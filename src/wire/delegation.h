@@ -28,7 +28,8 @@ struct inode_times {
     int64_t atime_ns, mtime_ns, ctime_ns;
 };
 
-/* Returns a file's times after a commit: the writer's, unless another client has set them since the writer's last write. */
+/* Returns a file's times after a commit: the writer's, unless another client has set them since the writer's last
+ * write. */
 static inline struct inode_times times_after_commit(struct inode_times before, const struct msg_write_commit *m,
                                                     int64_t now_ns)
 {

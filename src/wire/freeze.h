@@ -6,13 +6,14 @@
  *      THAWED ──► LISTING ──► CLOSED ──► FROZEN ──► THAWED
  *                    ^──────────┘ the second listing differed
  *
- * The rows of a read-only attachment are its snapshot, because every fetch checks the identity that a row has. `cv freeze` imports all
- * names while the attachment is LISTING. From CLOSED on, no import changes a row. So a second listing that finds no difference proves
- * that the rows are whole, and that the store had them all at one time. The command gives up after three such rounds.
+ * The rows of a read-only attachment are its snapshot, because every fetch checks the identity that a row has. `cv
+ * freeze` imports all names while the attachment is LISTING. From CLOSED on, no import changes a row. So a second
+ * listing that finds no difference proves that the rows are whole, and that the store had them all at one time. The
+ * command gives up after three such rounds.
  *
- * A freeze with a history must have all versions that are older than its command. Its time comes from the store's header Date, but another
- * clock may date the versions. So a version that seems too new may be an old one. `cv freeze` says so whenever the set
- * leaves one out.
+ * A freeze with a history must have all versions that are older than its command. Its time comes from the store's
+ * header Date, but another clock may date the versions. So a version that seems too new may be an old one. `cv freeze`
+ * says so whenever the set leaves one out.
  */
 #pragma once
 

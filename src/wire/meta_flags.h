@@ -27,8 +27,8 @@ enum op_flag {
 #define OP_AGE_SHIFT 14
 #define OP_AGE_MASK  (31u << OP_AGE_SHIFT)
 
-/* open.flags, create.flags, held_handle.flags, beside those of open(2): the kernel opens a program to run it, which needs
- * the right to execute, not to read. (Its __FMODE_EXEC, which FUSE passes on; open(2) lets no caller give it.) */
+/* open.flags, create.flags, held_handle.flags, beside those of open(2): the kernel opens a program to run it, which
+ * needs the right to execute, not to read. (Its __FMODE_EXEC, which FUSE passes on; open(2) lets no caller give it.) */
 #define OPEN_EXEC 0x20u
 /* create.flags, with an empty name: the file has none until it is linked. O_TMPFILE without its O_DIRECTORY. */
 #define OPEN_UNNAMED 0x400000u
@@ -113,7 +113,8 @@ enum commit_valid { COMMIT_SIZE = 1, COMMIT_MTIME = 2, COMMIT_LENGTHS = 4, COMMI
 /* write_commit.failure. FAILED: a write failed, and the writer has not repeated it. MENDED: the writer has repeated
  * it since the last FAILED. */
 enum commit_failure { COMMIT_FAILED = 1, COMMIT_MENDED };
-/* write_commit.finalize. FINALIZES: the handle has finished this version. LOST: its writes were lost with a mount's daemon. */
+/* write_commit.finalize. FINALIZES: the handle has finished this version. LOST: its writes were lost with a mount's
+ * daemon. */
 enum commit_finalization { COMMIT_FINALIZES = 1, COMMIT_LOST };
 #define COMMIT_LENGTHS_MAX 1024u /* blocks one write_commit may name */
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Records: a small replicated table for the decisions of administrators. A record has a kind, a key and a value that the
- * table does not interpret. Records are part of the metadata, so they survive restarts, failovers and backups.
+ * Records: a small replicated table for the decisions of administrators. A record has a kind, a key and a value that
+ * the table does not interpret. Records are part of the metadata, so they survive restarts, failovers and backups.
  *
  *      wire/messages_record.def       put, delete, get and list, for administrators
  *      cli/rpc/records.h              the same as functions of cv

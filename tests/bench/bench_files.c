@@ -4,9 +4,9 @@
  *
  *      bench_files [MILLIONS]        10
  *
- * After a tenth of the files, and after all: files stored a second, the time to open the store, memory and disk. Then random reads of
- * files that nobody has read yet, first from the disk and then with all of the store in the kernel's cache. At last the time to evict a
- * tenth. Rates are medians of 5 rounds of one thread.
+ * After a tenth of the files, and after all: files stored a second, the time to open the store, memory and disk. Then
+ * random reads of files that nobody has read yet, first from the disk and then with all of the store in the kernel's
+ * cache. At last the time to evict a tenth. Rates are medians of 5 rounds of one thread.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -108,7 +108,8 @@ static int lock_in_memory(const char *path, const struct stat *st, int type, str
     return 0;
 }
 
-/* Some machines reclaim pages after a few idle seconds. A process of its own holds them, so that they do not count as our memory. */
+/* Some machines reclaim pages after a few idle seconds. A process of its own holds them, so that they do not count as
+ * our memory. */
 static pid_t keep_cached(void)
 {
     const pid_t pid = fork();

@@ -2,7 +2,8 @@
 /*
  * What a master with its journal does for clients: operations a second, latency, and CPU per operation by thread.
  *
- *      bench_master [-t seconds a round] [-r rounds] [-n files at most] [-c in flight] [-s socket -p pid,pid] [-a ack mode] [workload...]
+ *      bench_master [-t seconds a round] [-r rounds] [-n files at most] [-c in flight] [-s socket -p pid,pid] [-a ack
+ *      mode] [workload...]
  *
  * Starts cv-journal and cv-master of the same build in a directory of its own (TMPDIR), or uses a running master. One
  * client process, one connection on the unix socket, 1 or 40 requests in flight. Workloads:

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the namespace core costs: CPU of one thread per operation, and bytes per file and per directory. No disk, no network:
+ * What the namespace core costs: CPU of one thread per operation, and bytes per file and per directory. No disk, no
+ * network:
  * the base swallows what is written and knows nothing, so everything asked for must be resident.
  *
  *      bench_meta [files]      default 1,000,000; directories of 1,000 files, names of 16 bytes
  *
- * Figures: median of 5 rounds (creates: of 5 fifths of the files); ns are CPU time of the thread (CLOCK_THREAD_CPUTIME_ID).
+ * Figures: median of 5 rounds (creates: of 5 fifths of the files); ns are CPU time of the thread
+ * (CLOCK_THREAD_CPUTIME_ID).
  */
 #include <malloc.h>
 #include <stdio.h>

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the way through the worker costs: a worker in a process of its own, one client with IN_FLIGHT requests, over its unix
- * socket and over TCP on the loopback.
+ * What the way through the worker costs: a worker in a process of its own, one client with IN_FLIGHT requests, over its
+ * unix socket and over TCP on the loopback.
  *
  *      bench_worker [directory]        (default: a new one in /var/tmp)
  *
- * Each figure is the median of ROUNDS rounds, each with the same reads (writes) of a plain file in the same round; the ratio
- * is to those. CPU: of the worker's process, per GiB. The client checks no checksums: what it costs is not the worker's.
+ * Each figure is the median of ROUNDS rounds, each with the same reads (writes) of a plain file in the same round; the
+ * ratio is to those. CPU: of the worker's process, per GiB. The client checks no checksums: what it costs is not the
+ * worker's.
  */
 #include <fcntl.h>
 #include <ftw.h>

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writing in two directories in turns, the first of a mount and the second beside it on the same disk: ratios pair by pair, so
- * that neighbours and the disk's moods meet both alike. tests/bench/figures-write starts the cluster and calls this.
+ * Writing in two directories in turns, the first of a mount and the second beside it on the same disk: ratios pair by
+ * pair, so that neighbours and the disk's moods meet both alike. tests/bench/figures-write starts the cluster and calls
+ * this.
  *
  *      bench_write DIR BESIDE [ROUNDS] [NAME]     NAME: only figures that begin so
  *      bench_write hold DIR COUNT BYTES           make COUNT files of BYTES, say so, and keep them open until stdin ends
  *
- * A large file is 256 MiB of noise made before the clock starts, written in pieces to a new file; "synced" has an fsync in the
- * time. Small files are created, written with one write and closed, by one thread or eight, each file of its own name;
- * "synced" has an fsync of each. Figures are medians of ROUNDS rounds (5), in brackets the slowest and the fastest; before
- * each of them the file system is synced, so that nobody pays for what another one wrote.
+ * A large file is 256 MiB of noise made before the clock starts, written in pieces to a new file; "synced" has an fsync
+ * in the time. Small files are created, written with one write and closed, by one thread or eight, each file of its own
+ * name; "synced" has an fsync of each. Figures are medians of ROUNDS rounds (5), in brackets the slowest and the
+ * fastest; before each of them the file system is synced, so that nobody pays for what another one wrote.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Fuzz target: the bulk channel, as another journal could use it. The input is a course of things it says, to one that
- * receives (it has taken an offer) and gives (a checkpoint is there) on the same connection: any bytes; any message with any
- * body and data, its checksums right or wrong; and, so that what lies behind is reached, the right manifest, the same with a
- * byte changed, right pieces of its files, pieces with a wrong byte under a right checksum, questions. Nothing may crash or be
- * read beyond its end, and nothing is installed but the files the manifest describes.
+ * receives (it has taken an offer) and gives (a checkpoint is there) on the same connection: any bytes; any message
+ * with any body and data, its checksums right or wrong; and, so that what lies behind is reached, the right manifest,
+ * the same with a byte changed, right pieces of its files, pieces with a wrong byte under a right checksum, questions.
+ * Nothing may crash or be read beyond its end, and nothing is installed but the files the manifest describes.
  */
 #include <assert.h>
 #include <poll.h>

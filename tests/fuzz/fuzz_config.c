@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as curvine.yaml and as TOML: refused with messages or accepted, and what was accepted can be written out. */
+/* Any bytes as curvine.yaml and as TOML: refused with messages or accepted, and what was accepted can be written
+ * out. */
 #include <assert.h>
 
 #include "base/error.h"

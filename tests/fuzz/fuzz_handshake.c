@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Any frames into either end of the handshake of a closed cluster, with and without TLS: nobody is admitted. The same bytes go into the
- * parsers of key files and of sealed text. The first byte chooses the end, the mode, and whether it is a journal; each further step is one of these:
+ * Any frames into either end of the handshake of a closed cluster, with and without TLS: nobody is admitted. The same
+ * bytes go into the parsers of key files and of sealed text. The first byte chooses the end, the mode, and whether it
+ * is a journal; each further step is one of these:
  *
  *      0 n bytes...         n bytes as they are               2 kind n bytes...    a frame of the handshake with this body
  *      1                    a greeting with a nonce           3 n bytes...         a challenge, or a proof of the cluster key, with these

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Any bytes as the manifest of a snapshot, with the checksum made right so that what is behind it is reached: what decodes
- * is encoded again to the same bytes.
+ * Any bytes as the manifest of a snapshot, with the checksum made right so that what is behind it is reached: what
+ * decodes is encoded again to the same bytes.
  */
 #include <assert.h>
 #include <stdlib.h>

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Any bytes as any message: the first two say which type (all that exist, new ones too, since the table is walked). What
- * decodes is printed, with its lists, and encoded again: that decodes to the same, and is the same bytes once more.
+ * Any bytes as any message: the first two say which type (all that exist, new ones too, since the table is walked).
+ * What decodes is printed, with its lists, and encoded again: that decodes to the same, and is the same bytes once
+ * more.
  */
 #include <assert.h>
 #include <stdlib.h>

@@ -2,7 +2,8 @@
 /*
  * Any bytes as a redo record: refused, or applied; and what redo_check() accepts, meta_apply() applies. After that the
  * state machine still works: it can be read, listed, sealed and written. Input: records, each behind its u16 length, so
- * that later ones meet what earlier ones left. The seeds are logs of the unit tests: noise alone does not get past a header.
+ * that later ones meet what earlier ones left. The seeds are logs of the unit tests: noise alone does not get past a
+ * header.
  */
 #include <assert.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fuzz target: bytes as another journal could send them. The first byte says what they are: a whole frame; a hello or an
- * answer (body only); the head and data of a peer_raft frame whose checksums fit, so that what lies behind them is
+ * Fuzz target: bytes as another journal could send them. The first byte says what they are: a whole frame; a hello or
+ * an answer (body only); the head and data of a peer_raft frame whose checksums fit, so that what lies behind them is
  * reached. Nothing may crash, be read beyond its end, or come out that a journal does not say.
  */
 #include <stdlib.h>

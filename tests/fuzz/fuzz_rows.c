@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Any bytes as a row on disk: of metadata (the first byte says which kind), or of a worker's index. What decodes is encoded
- * again, which decodes to the same.
+ * Any bytes as a row on disk: of metadata (the first byte says which kind), or of a worker's index. What decodes is
+ * encoded again, which decodes to the same.
  */
 #include <assert.h>
 #include <stdlib.h>

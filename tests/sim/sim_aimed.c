@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Faults aimed at delicate moments; faults at random times find few of the known bugs. A hook sees the moment and, with the
- * seed's chance, plans what makes a bug at that place show: crashes of milliseconds, the right nodes cut off, an
+ * Faults aimed at delicate moments; faults at random times find few of the known bugs. A hook sees the moment and, with
+ * the seed's chance, plans what makes a bug at that place show: crashes of milliseconds, the right nodes cut off, an
  * election at the right time.
  */
 #include "sim_net.h"

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What must hold, whatever happens. The checker sees everything: all logs, disks and messages of a run, and remembers
- * what was ever promised. It is told of each event that could break a promise and looks only at what that event changed.
- * Each check has a name, which a failure prints and README.md explains. What is remembered, and what it serves:
+ * what was ever promised. It is told of each event that could break a promise and looks only at what that event
+ * changed. Each check has a name, which a failure prints and README.md explains. What is remembered, and what it
+ * serves:
  *
  *   every entry that was ever in a log, by index and term    -> log_matching, log_invented
  *   who led which term, who voted for whom                   -> two_leaders, second_vote

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The duel: two rivals lead in turns, each cut off soon after it was elected, while the other is kept away. It is the
- * pattern behind the oldest bugs (figure 3.7 of the dissertation; the mutant conf_without_current_term): an entry reaches a
- * few nodes, another term begins without it, the first comes back.
+ * pattern behind the oldest bugs (figure 3.7 of the dissertation; the mutant conf_without_current_term): an entry
+ * reaches a few nodes, another term begins without it, the first comes back.
  *
  *   turn 1:  B away;  A is elected, changes something, keeps no or one follower
  *   turn 2:  A away;  B is elected, changes something, keeps no or one follower

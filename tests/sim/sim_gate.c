@@ -2,9 +2,9 @@
 /*
  * The mutant gate: a simulator that stays green proves nothing until it has seen known bugs. Each mutant
  * must be noticed by its scripted case, and by random seeds as often as when it was measured, or nearly: a rate that
- * halves means that a nemesis or a check became blind. Two rates are kept: by harm alone (two leaders, a committed entry
- * gone, a stale read: what the faults really brought out) and by any check (a rule is broken long before harm is done).
- * A rate too low to be told from chance is not held against the file: such mutants rest on their case and on the
+ * halves means that a nemesis or a check became blind. Two rates are kept: by harm alone (two leaders, a committed
+ * entry gone, a stale read: what the faults really brought out) and by any check (a rule is broken long before harm is
+ * done). A rate too low to be told from chance is not held against the file: such mutants rest on their case and on the
  * other rate.
  *
  * The file, one line a mutant: name, scripted case, seeds, killed per 1000 by harm, killed per 1000 by any check (of

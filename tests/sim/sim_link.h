@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The local link between a journal and its master: two ordered streams with small delays; it breaks when either
- * process stops and is made again when both run (docs/internals/journal.md). The journal's side is here too: it feeds entries,
- * refuses proposals, reports watermarks.
+ * process stops and is made again when both run (docs/internals/journal.md). The journal's side is here too: it feeds
+ * entries, refuses proposals, reports watermarks.
  */
 #pragma once
 

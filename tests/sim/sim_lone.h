@@ -19,7 +19,8 @@ struct lone {
     bool slow_disk; /* writes are not reported */
 };
 
-/* Entries 1..last of term 1, the configuration at 1, nothing known to be committed. Change fields, then lone_start(). */
+/* Entries 1..last of term 1, the configuration at 1, nothing known to be committed. Change fields, then
+ * lone_start(). */
 void lone_init(struct lone *l, struct world *w, uint64_t last);
 
 /* raft_new()'s result; a core made before is freed. */

@@ -128,8 +128,8 @@ static bool can_stay(struct world *w, const struct node *n)
            d->first <= c->commit + 1 && image_entry(d, c->commit) == c->at[c->commit].committed;
 }
 
-/* What the offline tool writes: a term far above all that the lost machines may have seen, and itself as the only voter.
- * What was not committed becomes so by this. */
+/* What the offline tool writes: a term far above all that the lost machines may have seen, and itself as the only
+ * voter. What was not committed becomes so by this. */
 static void force_alone(struct node *n)
 {
     struct world *w = n->world;

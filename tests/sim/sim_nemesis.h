@@ -124,6 +124,7 @@ void members_change(struct world *w);
 /* Destroy a machine's disk, if the cluster can stand it now. */
 void members_lose(struct world *w);
 
-/* All machines but one are lost for good; the one that is left is made a cluster of its own (cv-journal force-new-cluster), and grows again
- * by new machines. Returns it; NULL: none has all that was committed, nothing happened. */
+/* All machines but one are lost for good; the one that is left is made a cluster of its own (cv-journal
+ * force-new-cluster), and grows again by new machines. Returns it; NULL: none has all that was committed, nothing
+ * happened. */
 struct node *members_force(struct world *w);

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * As much of RocksDB's C interface as the log store uses (journal/store/journal_append.c, _state.c, _check.c, _store.c), in
- * memory: three families of rows in order of their keys, batches that are written whole. It takes the place of
- * journal_db.c and of the library in the simulator's program, so that the log store's own logic runs there as it is.
+ * As much of RocksDB's C interface as the log store uses (journal/store/journal_append.c, _state.c, _check.c,
+ * _store.c), in memory: three families of rows in order of their keys, batches that are written whole. It takes the
+ * place of journal_db.c and of the library in the simulator's program, so that the log store's own logic runs there as
+ * it is.
  */
 #include <assert.h>
 #include <errno.h>

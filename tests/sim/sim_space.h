@@ -59,7 +59,8 @@ enum space_client space_client(const struct space *s, uint32_t client);
 /* What the core asks of itself; whether something was done. */
 bool space_inner(struct space *s);
 
-/* Batches: the number the open one will have; its payload behind the batch, which moves, or number 0: nothing changed. */
+/* Batches: the number the open one will have; its payload behind the batch, which moves, or number 0: nothing
+ * changed. */
 uint64_t space_open_number(const struct space *s);
 uint64_t space_close(struct space *s, struct batch_data **data);
 void space_committed(struct space *s, uint64_t number, uint64_t index);

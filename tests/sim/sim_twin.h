@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The twin: the journal's end of the local link (journal/link/journal_link*.c and the ring, the very object files) beside the
- * model of sim_link.c, in seeds with params.link. Each proposal of the model reaches the core through it; what it tells
- * travels as encoded frames in the model's stream, so that it is delayed and lost as that is, to a master's end that
- * holds it against the committed log (sim_twin_master.c):
+ * The twin: the journal's end of the local link (journal/link/journal_link*.c and the ring, the very object files)
+ * beside the model of sim_link.c, in seeds with params.link. Each proposal of the model reaches the core through it;
+ * what it tells travels as encoded frames in the model's stream, so that it is delayed and lost as that is, to a
+ * master's end that holds it against the committed log (sim_twin_master.c):
  *
  *      every committed entry comes once, in order, others' with their payload, own ones as a watermark
  *      committed only what is committed, durable only what is on the disk; not less than the model tells
@@ -57,8 +57,8 @@ void twin_on_admin(struct node *n, const char *command, uint64_t node); /* a per
 void twin_on_frame(struct node *n, const struct link_message *m);
 void twin_break(struct node *n);
 
-/* Scripted: the master gives a sign of health; from the first on it counts when it gives none for so long. Does the journal
- * think so? */
+/* Scripted: the master gives a sign of health; from the first on it counts when it gives none for so long. Does the
+ * journal think so? */
 void twin_on_health(struct node *n, uint32_t silent_ms);
 bool twin_is_silent(const struct node *n);
 

@@ -155,7 +155,8 @@ void world_reset(struct world *w, uint64_t seed, const struct params *params, bo
  * Call once. */
 void world_catch_signals(void);
 
-/* Run the seed to its end: faults, then calm and the liveness checks. Returns false when a check failed (w->failure). */
+/* Run the seed to its end: faults, then calm and the liveness checks. Returns false when a check failed
+ * (w->failure). */
 bool world_run(struct world *w);
 
 /* Run something on it until a check fails: what world_run does with a seed, and scripted cases with theirs. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a file of the loads must contain. Each eight bytes are a function of (file, version, offset) that can be undone: of a
- * wrong byte one can say which it should have been, and from which file, version and offset the one that is there came.
- * Each write has a version of its own; what was never written is zeros.
+ * What a file of the loads must contain. Each eight bytes are a function of (file, version, offset) that can be undone:
+ * of a wrong byte one can say which it should have been, and from which file, version and offset the one that is there
+ * came. Each write has a version of its own; what was never written is zeros.
  *
  * A struct content belongs to whoever holds the lock of its file.
  */

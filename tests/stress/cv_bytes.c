@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-bytes [OPTION...] make|read|write DIR FILES BYTES: loads whose every byte is compared, with FILES files of up to BYTES.
+ * cv-bytes [OPTION...] make|read|write DIR FILES BYTES: loads whose every byte is compared, with FILES files of up to
+ * BYTES.
  *
  *      make        the tree that `read` expects, with the same seed, FILES and BYTES: on the disk or bucket behind an attachment
  *      read        read it: in order and anywhere, by calls and mappings, with files closed and opened again

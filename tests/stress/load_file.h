@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A file of the "write" load. Whoever has its lock shared may read it by any descriptor; who has it alone may change it.
+ * A file of the "write" load. Whoever has its lock shared may read it by any descriptor; who has it alone may change
+ * it.
  *
- * With load.forgive the mount may have ended under any call. Then a file is *troubled* (a descriptor of it is dead; its content is as it
- * was) or *unsure* (a change may have happened or not, or was not synced): who has it alone mends that.
+ * With load.forgive the mount may have ended under any call. Then a file is *troubled* (a descriptor of it is dead; its
+ * content is as it was) or *unsure* (a change may have happened or not, or was not synced): who has it alone mends
+ * that.
  */
 #pragma once
 
@@ -38,7 +40,8 @@ int file_open(struct actor *a, struct file *f, int flags);
 /* The descriptor that stays open, opened if need be. */
 int file_keep(struct actor *a, struct file *f);
 bool file_close(struct actor *a, struct file *f);
-/* What was written by that descriptor may be lost with the mount: make it safe before others look at the file by its name. */
+/* What was written by that descriptor may be lost with the mount: make it safe before others look at the file by its
+ * name. */
 bool file_settle(struct actor *a, struct file *f);
 
 /* Write one more version there. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A tree that is made once, where the under file system has it, and read through mounts: both know sizes and bytes from the seed. */
+/* A tree that is made once, where the under file system has it, and read through mounts: both know sizes and bytes from
+ * the seed. */
 #include "tests/stress/load.h"
 
 #include <errno.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How much a test does. Sanitizers are slow, so "make san" sets UNIT_BRIEF. "make unit" and "make san-long" run the full amounts. */
+/* How much a test does. Sanitizers are slow, so "make san" sets UNIT_BRIEF. "make unit" and "make san-long" run the
+ * full amounts. */
 #pragma once
 
 #include <stdint.h>

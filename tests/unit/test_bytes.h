@@ -5,7 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Tests make gigabytes of it. So it writes whole words, and calls nothing that a sanitizer watches, not even hash_u64(). */
+/* Tests make gigabytes of it. So it writes whole words, and calls nothing that a sanitizer watches, not even
+ * hash_u64(). */
 static inline __attribute__((no_sanitize("address", "thread", "undefined"))) void
 test_bytes(uint64_t seed, uint64_t offset, void *to, size_t n)
 {

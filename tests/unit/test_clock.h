@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A clock that skips the stalls of the machine, for tests in which no timeout of the product may pass by accident. It replaces
- * clock_ns() in the whole program, and clock_wall_ns() on request. It stands still unless the test moves it.
+ * A clock that skips the stalls of the machine, for tests in which no timeout of the product may pass by accident. It
+ * replaces clock_ns() in the whole program, and clock_wall_ns() on request. It stands still unless the test moves it.
  */
 #pragma once
 

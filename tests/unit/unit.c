@@ -56,9 +56,9 @@ static void make_base(void)
     }
 }
 
-/* Tests kill processes, not machines: what the kernel has it keeps, synced or not, and a test that waits for the disk only
- * takes long beside others. So nothing here waits for it, RocksDB included (these stand before libc's); losing power is
- * shown by tests/stress/power. UNIT_FSYNC=1: as ever. */
+/* Tests kill processes, not machines: what the kernel has it keeps, synced or not, and a test that waits for the disk
+ * only takes long beside others. So nothing here waits for it, RocksDB included (these stand before libc's); losing
+ * power is shown by tests/stress/power. UNIT_FSYNC=1: as ever. */
 static int sync_call(long number, int fd)
 {
     static _Atomic int real = -1;
@@ -82,8 +82,9 @@ int syncfs(int fd)
     return sync_call(SYS_syncfs, fd);
 }
 
-/* Check writes the place of each assertion that holds to a file, to say after a crash how far the test got. Long tests spent most of
- * their time on that. So after the first ones only a sample is written. The linker sends the calls here. */
+/* Check writes the place of each assertion that holds to a file, to say after a crash how far the test got. Long tests
+ * spent most of their time on that. So after the first ones only a sample is written. The linker sends the calls
+ * here. */
 void __real__mark_point(const char *file, int line);
 void __wrap__mark_point(const char *file, int line);
 void __wrap__mark_point(const char *file, int line)
@@ -139,8 +140,8 @@ int unit_wait(pid_t child)
 }
 
 #ifdef __SANITIZE_THREAD__
-/* RocksDB's threads outlive its databases. A child would reuse their stacks, and so their ids, which ends the thread sanitizer
- * ("dup thread with used id"). So a child asks for larger stacks. */
+/* RocksDB's threads outlive its databases. A child would reuse their stacks, and so their ids, which ends the thread
+ * sanitizer ("dup thread with used id"). So a child asks for larger stacks. */
 static void enlarge_stacks(void)
 {
     pthread_attr_t attr;
@@ -178,7 +179,8 @@ static void hide_own_cluster(void)
     setenv("XDG_CONFIG_HOME", "/nonexistent", 1);
 }
 
-/* A search for mutants tests the simulation, not the product. A brief run (amount.h) leaves it to the ordinary build. */
+/* A search for mutants tests the simulation, not the product. A brief run (amount.h) leaves it to the ordinary
+ * build. */
 static bool is_left_out(const char *name)
 {
     return getenv("UNIT_BRIEF") && (strstr(name, "_mutant_is_caught") || strstr(name, "_deliberate_bug_is_caught"));

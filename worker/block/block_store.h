@@ -62,7 +62,8 @@ struct block_identity_options {
     uint32_t page_bytes; /* the least disk space that a file takes; 0: query the file system */
 };
 
-/* The upper bits of a file id name its directory, so the ids of a worker's directories differ. Its first directory has the id 1. */
+/* The upper bits of a file id name its directory, so the ids of a worker's directories differ. Its first directory has
+ * the id 1. */
 #define BLOCK_DIRECTORY_SHIFT  48
 #define BLOCK_DIRECTORY_ID_MAX 65535u
 static inline uint64_t block_first_file_id(uint32_t directory_id)
@@ -166,15 +167,16 @@ struct block_store_status {
 void block_store_status(struct block_store *s, struct block_store_status *ret);
 
 /* Report that a file operation in the directory gave error r while doing `what`. If the error means that the disk has
- * failed (base/disk/disk_error.h), the directory leaves service. Any other error is only logged, and the caller's request
- * fails. Returns r. */
+ * failed (base/disk/disk_error.h), the directory leaves service. Any other error is only logged, and the caller's
+ * request fails. Returns r. */
 int block_store_io_error(struct block_store *s, int r, const char *what);
 
 /* Take the directory out of service, whatever the error r is. Call it when the directory is gone or hangs, or when only
  * reopening can make memory, index and files agree again. Logs once. Returns r. */
 int block_store_fail(struct block_store *s, int r, const char *what);
 
-/* Has the index run out of space? Then reads go on, new changes give -CV_NO_SPACE, and changes that have begun wait, as do syncs. */
+/* Has the index run out of space? Then reads go on, new changes give -CV_NO_SPACE, and changes that have begun wait, as
+ * do syncs. */
 bool block_store_index_is_full(struct block_store *s);
 /* Stop waiting for space in a full index: from now on, a change that would wait takes the store out of service. */
 void block_store_stop_waiting(struct block_store *s);
@@ -391,7 +393,8 @@ int block_read_crcs(struct block_store *s, const struct block_key *key, uint32_t
  * Returns 0 it is fine; -ENODATA dropped; -CV_DATA_DAMAGED. */
 int block_read_verify(struct block_store *s, const struct block_key *key, uint32_t chunk);
 
-/* Read a chunk (below 64) from the disk and check it. Nothing is dropped, but the next reader verifies what is damaged. Returns its bytes; 0: it is not here. BLOCKING.
+/* Read a chunk (below 64) from the disk and check it. Nothing is dropped, but the next reader verifies what is damaged.
+ * Returns its bytes; 0: it is not here. BLOCKING.
  * Errors: -ENODATA it is damaged and can be fetched again; -CV_DATA_DAMAGED it is damaged and was written. */
 int block_inspect(struct block_store *s, const struct block_key *key, uint32_t chunk);
 
@@ -596,7 +599,8 @@ int block_space_find(struct block_store *s, const struct block_key *key, uint32_
  * repeatedly during the sync: retry. BLOCKING. */
 [[nodiscard]] int block_write_sync(struct block_store *s, uint64_t inode);
 
-/* Does the store have bytes [from, length) of the block, in key's version or a later one? BLOCKING. Errors: -ENODATA no. */
+/* Does the store have bytes [from, length) of the block, in key's version or a later one? BLOCKING. Errors: -ENODATA
+ * no. */
 int block_write_confirm(struct block_store *s, const struct block_key *key, uint32_t from, uint32_t length);
 
 /* Apply a truncation that the master has made under this epoch. Does nothing unless the block is written, longer, and
@@ -625,8 +629,8 @@ int block_store_outdate(struct block_store *s, uint64_t inode, uint64_t base_ver
  * on. BLOCKING. Errors: -CV_BUSY an older version is in use. */
 int block_store_grow(struct block_store *s, const struct block_key *key, uint32_t length);
 
-/* Change the capacity; any thread. The store grows at once. It shrinks as block_store_maintain() evicts, and never below
- * what cannot be evicted. */
+/* Change the capacity; any thread. The store grows at once. It shrinks as block_store_maintain() evicts, and never
+ * below what cannot be evicted. */
 void block_store_resize(struct block_store *s, uint64_t bytes);
 /* Returns the smallest capacity that works with the store's segment size. */
 uint64_t block_store_size_min(const struct block_store *s);

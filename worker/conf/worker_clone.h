@@ -2,8 +2,9 @@
 /*
  * Distinguishes a worker from a copy of its disks, by two files in its home directory. All functions block.
  *
- * Disks that last served on another host are *foreign*: they were copied or moved, and only a person knows which. The leader admits no
- * such worker. If the original contacts the leader meanwhile, the worker is a *clone*. Only a clone may be emptied.
+ * Disks that last served on another host are *foreign*: they were copied or moved, and only a person knows which. The
+ * leader admits no such worker. If the original contacts the leader meanwhile, the worker is a *clone*. Only a clone
+ * may be emptied.
  */
 #pragma once
 

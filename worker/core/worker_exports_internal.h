@@ -64,9 +64,9 @@ void exports_erase(struct worker_exports *x, uint32_t i);
 void exports_note(struct worker_exports *x, struct held h, bool added);
 /* Wait until no other thread writes the file. Lock held, but released during the wait. */
 void exports_wait_for_file(struct worker_exports *x);
-/* Write the table's changes to the file `exports`. The caller has held the lock since exports_wait_for_file(); it is released
- * during the write. Errors: -CV_BUSY the list has moved to another volume, and other threads may have saved and used
- * the changes. */
+/* Write the table's changes to the file `exports`. The caller has held the lock since exports_wait_for_file(); it is
+ * released during the write. Errors: -CV_BUSY the list has moved to another volume, and other threads may have saved
+ * and used the changes. */
 int exports_save(struct worker_exports *x);
 int exports_save_anew(void *arg);
 /* Take over the export lists of the last process. If they are damaged or missing, an unknown client may still read a

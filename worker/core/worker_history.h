@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Why the worker last fetched each block, for cv why. A table of fixed size in memory: a block takes the place of another with the
- * same hash, and a restart forgets all. Any thread. Only a fetch takes its lock, never a read from the cache.
+ * Why the worker last fetched each block, for cv why. A table of fixed size in memory: a block takes the place of
+ * another with the same hash, and a restart forgets all. Any thread. Only a fetch takes its lock, never a read from the
+ * cache.
  */
 #pragma once
 

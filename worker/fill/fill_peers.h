@@ -21,7 +21,8 @@ struct fill_peers *fill_peers_free(struct fill_peers *p);
 /* Note the leader's version of the map, and fetch the map if ours differs. */
 void fill_peers_note_version(struct fill_peers *p, uint64_t map_version);
 
-/* A wait for the first map of workers. If fill_peers_wait() returns true, done() runs when that map's fetch has ended. */
+/* A wait for the first map of workers. If fill_peers_wait() returns true, done() runs when that map's fetch has
+ * ended. */
 struct peers_wait {
     void (*done)(struct peers_wait *w);
     struct list link;

@@ -7,7 +7,8 @@
  * connections, and their chunk is fetched as read-ahead. With prefetch=no, a read at the start of a file and a worker's
  * first read of an attachment still fetch their whole chunk.
  *
- * Distant means 10 ms or more, and such a read has up to 512 KiB. With prefetch=no, a chunk is cached once readers have fetched a third of it.
+ * Distant means 10 ms or more, and such a read has up to 512 KiB. With prefetch=no, a chunk is cached once readers have
+ * fetched a third of it.
  *
  * A range that cannot be cached comes from the peers that have it, as a cached one does. If the store has lost a block
  * of a frozen attachment, all workers are queried.

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Fetches missing content from other workers or the under file system: each chunk once, however many wait for it, in parallel ranges.
- * Each waiting request continues as soon as its chunks are readable. worker/fill/worker_flight.h shows the steps.
+ * Fetches missing content from other workers or the under file system: each chunk once, however many wait for it, in
+ * parallel ranges. Each waiting request continues as soon as its chunks are readable. worker/fill/worker_flight.h shows
+ * the steps.
  *
  * Owner: the background loop; worker_fill_want() from any thread.
  */

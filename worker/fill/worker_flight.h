@@ -11,11 +11,11 @@
  *                 ▲                                                                                 │
  *                 └────────────────────────────────── chunks are readable ◄─────────────────────────┘
  *
- * A run from a peer that fails ends without an error, and the flight makes new runs from the next source. So does a run whose volume
- * has left service, also if its disk task is stuck (volume_queue.h).
+ * A run from a peer that fails ends without an error, and the flight makes new runs from the next source. So does a run
+ * whose volume has left service, also if its disk task is stuck (volume_queue.h).
  *
- * The files from the top down: worker_fill.c has flights, worker_run.c runs, run_pack.c groups of small ones, worker_direct.c directs,
- * fill_waits.c the waits.
+ * The files from the top down: worker_fill.c has flights, worker_run.c runs, run_pack.c groups of small ones,
+ * worker_direct.c directs, fill_waits.c the waits.
  * All run on the background loop, which touches no bytes (ufs/ufs_piece.h), except to copy a small file for its reader.
  */
 #pragma once

@@ -13,7 +13,8 @@
 /* Open a session, and make the calling thread an administrator: it reads and stores the jobs of all users. */
 int job_session_open(const char *masters, struct curvine **ret);
 
-/* Give the session the deadline of jobs. If a key has made the job, replace *cv by a session with that key's rights. After an error *cv stays.
+/* Give the session the deadline of jobs. If a key has made the job, replace *cv by a session with that key's rights.
+ * After an error *cv stays.
  * Errors: -CV_KEY_REVOKED; -CV_KEY_EXPIRED; those of curvine_open(). */
 struct rec_job;
 struct worker_options;

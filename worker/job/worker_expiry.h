@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Deletes what is older than the TTL of its scratch attachment: files by their last change, directories when they are empty and as old.
- * The leader chooses one worker for this, which walks each attachment as an ordinary client. Between walks it rests for
- * a tenth of the TTL or an hour, whichever is less, but for at least four times as long as the walk took.
- * It also owns the eviction (worker_eviction.h) and the forgetting of names (worker_forgetting.h). Any thread.
+ * Deletes what is older than the TTL of its scratch attachment: files by their last change, directories when they are
+ * empty and as old. The leader chooses one worker for this, which walks each attachment as an ordinary client. Between
+ * walks it rests for a tenth of the TTL or an hour, whichever is less, but for at least four times as long as the walk
+ * took. It also owns the eviction (worker_eviction.h) and the forgetting of names (worker_forgetting.h). Any thread.
  */
 #pragma once
 

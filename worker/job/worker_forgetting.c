@@ -2,16 +2,18 @@
 /*
  * Finds the imported files that no worker caches, so that the leader can forget their names.
  *
- * A *pass* goes once through the leader's names, in *rounds*. A round takes the files that the leader offers, leaves out the cached
- * ones, and has the leader forget the others.
+ * A *pass* goes once through the leader's names, in *rounds*. A round takes the files that the leader offers, leaves
+ * out the cached ones, and has the leader forget the others.
  *
  * Any worker may have blocks of a file: its owner, a former owner, or a host with a copy. Querying each worker for each
  * file would cost workers times files. So a round sorts its files, and merges them with the sorted inodes of each
  * worker.
  *
- * The leader refuses a round with ESTALE once it has lasted for more than master.forget_after_ms. The next rounds are then smaller.
+ * The leader refuses a round with ESTALE once it has lasted for more than master.forget_after_ms. The next rounds are
+ * then smaller.
  *
- * After each request to the leader the thread rests for as long as the request took, so clients keep at least half of the leader's time.
+ * After each request to the leader the thread rests for as long as the request took, so clients keep at least half of
+ * the leader's time.
  */
 #include "worker/job/worker_forgetting.h"
 

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The scrub reads all that this worker stores and checks it against its checksums, within worker.scrub_rate. It drops a damaged chunk
- * that a bucket has too, so the next reader fetches it again. It reports damaged written data (worker_audit.h): the repair mends that
- * from another replica, or the file is listed as lost.
+ * The scrub reads all that this worker stores and checks it against its checksums, within worker.scrub_rate. It drops a
+ * damaged chunk that a bucket has too, so the next reader fetches it again. It reports damaged written data
+ * (worker_audit.h): the repair mends that from another replica, or the file is listed as lost.
  *
- * A pass begins worker.scrub_interval_ms after the last one, or by cv scrub start. The file "scrub" in the worker's first directory keeps
- * its place over restarts. That is one line of numbers: the format (1), the fields of scrub_state, the inode and the block.
+ * A pass begins worker.scrub_interval_ms after the last one, or by cv scrub start. The file "scrub" in the worker's
+ * first directory keeps its place over restarts. That is one line of numbers: the format (1), the fields of
+ * scrub_state, the inode and the block.
  */
 #pragma once
 

@@ -254,8 +254,8 @@ void worker_list_begin(struct worker_request *q);
 void worker_free_begin(struct worker_request *q);
 void worker_volume_list_begin(struct worker_request *q);
 
-/* worker_write.c: run work, which changes a written block, on a disk thread. While it ends with -ENODATA and has set q->missing,
- * these chunks are fetched and it runs again. Then changed() gets its result. */
+/* worker_write.c: run work, which changes a written block, on a disk thread. While it ends with -ENODATA and has set
+ * q->missing, these chunks are fetched and it runs again. Then changed() gets its result. */
 void worker_change(struct worker_request *q, int (*work)(struct worker_request *),
                    void (*changed)(struct worker_request *, int));
 

@@ -6,8 +6,8 @@
  *
  * - All pages must be verified and in the page cache, where the mount locks them (fuse/mlock/cvfs_mlock.h).
  * - Until the host reboots, the worker may unlink that file but never punch it, because mappings outlive RELEASE.
- * - The mount waits half a second for it. The first open decides for the inode until the last RELEASE, also across a restart,
- *   or the kernel gives EIO.
+ * - The mount waits half a second for it. The first open decides for the inode until the last RELEASE, also across a
+ *   restart, or the kernel gives EIO.
  * - A writable open gets no backing file, since it would write ours. Nor does O_DIRECT, whose unaligned reads would
  *   give EINVAL.
  */

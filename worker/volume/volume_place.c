@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds the volume that has a block, and chooses one for a block that is new or moves.
- * Fetched data goes to the fastest disk with free space, or to the slowest tier when all are nearly full. It moves up at its third read.
- * Written data goes to the fastest disk that is not nearly full of written or pinned data. If that fills up, the block moves to another.
+ * Fetched data goes to the fastest disk with free space, or to the slowest tier when all are nearly full. It moves up
+ * at its third read. Written data goes to the fastest disk that is not nearly full of written or pinned data. If that
+ * fills up, the block moves to another.
  */
 #include <errno.h>
 

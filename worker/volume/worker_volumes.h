@@ -80,9 +80,10 @@ int worker_volumes_fit(struct worker_volumes *v, uint64_t cache_bytes, char *why
 
 /* ---- for threads that serve all volumes, which a hung disk must not block ---- */
 
-/* Run work on a disk thread, with a copy of the size bytes at arg, and copy them back. If a volume leaves service and the work does not
- * end, it runs again from the start, while the first run may go on at any time. So it must bear repeating, and must not reach the caller's
- * memory through a pointer. With one volume in service this is a plain call. BLOCKING. Errors: those of work; -ENOMEM. */
+/* Run work on a disk thread, with a copy of the size bytes at arg, and copy them back. If a volume leaves service and
+ * the work does not end, it runs again from the start, while the first run may go on at any time. So it must bear
+ * repeating, and must not reach the caller's memory through a pointer. With one volume in service this is a plain call.
+ * BLOCKING. Errors: those of work; -ENOMEM. */
 int worker_volumes_work(struct worker_volumes *v, int (*work)(struct worker_volumes *v, void *arg), void *arg,
                         size_t size);
 

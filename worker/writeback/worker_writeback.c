@@ -27,7 +27,8 @@ struct worker_writeback {
     bool stopping;
 };
 
-/* Polls the leader for the tasks of one attachment. Each attachment has its own taker, so that a store that hangs holds up no other. */
+/* Polls the leader for the tasks of one attachment. Each attachment has its own taker, so that a store that hangs holds
+ * up no other. */
 struct taker {
     struct list link;
     struct worker_writeback *writeback;
@@ -149,7 +150,8 @@ static void request_tasks(struct taker *k)
                        k->requested_ns + REQUEST_NS);
 }
 
-/* Each poll costs the leader a scan of the queue and a log entry. So a busy worker waits until it has several free slots. */
+/* Each poll costs the leader a scan of the queue and a log entry. So a busy worker waits until it has several free
+ * slots. */
 static void request_when_due(struct taker *k)
 {
     const uint64_t most = min(bound(worker_sync_tasks), (uint64_t)HEAVY_MAX);

@@ -4,9 +4,10 @@
  * creates and renames every file exclusively, also where no two writers compete for a name. Such steps need no help
  * from the store. Any other exclusive write may be the commit of a transaction.
  *
- * Outside AWS, Azure and Google, a server-side copy may ignore the condition. There a rename sends a file below 4 MiB again, and copies a
- * larger one as a multipart upload. Each worker first tests with a hidden key whether the bucket enforces conditions on such uploads. In an
- * attached directory without RENAME_NOREPLACE, such as on NFS, the worker uses link and unlink.
+ * Outside AWS, Azure and Google, a server-side copy may ignore the condition. There a rename sends a file below 4 MiB
+ * again, and copies a larger one as a multipart upload. Each worker first tests with a hidden key whether the bucket
+ * enforces conditions on such uploads. In an attached directory without RENAME_NOREPLACE, such as on NFS, the worker
+ * uses link and unlink.
  */
 #include "worker/writeback/writeback_condition.h"
 

@@ -50,7 +50,8 @@ struct cow_read {
     uint64_t offset, n;
     uint8_t *p;
     void (*done)(struct cow_read *rd, int result);
-    /* May be NULL. Runs on a file thread that has read all bytes. `request.was_near` says whether those are the result. */
+    /* May be NULL. Runs on a file thread that has read all bytes. `request.was_near` says whether those are the
+     * result. */
     void (*was_read)(struct cow_read *rd);
     /* The following fields are private to the implementation. */
     struct writeback_cow *cow;

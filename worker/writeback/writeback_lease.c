@@ -305,7 +305,8 @@ static void size_known(struct writeback_request *q)
     t->ending ? writeback_cow_stop(&t->cow, close_file) : follow_growth(t);
 }
 
-/* Fetches the file's size with an empty read. The library learns a new size only with a read, and all parts may be in memory. */
+/* Fetches the file's size with an empty read. The library learns a new size only with a read, and all parts may be in
+ * memory. */
 static void refresh_size(struct task *t)
 {
     if (t->refreshes_size)
@@ -385,7 +386,8 @@ static void read_checked(struct worker_call *call, int result, const struct rpc_
     rd->done(rd, result);
 }
 
-/* After a read, the leader has to confirm that the file is unchanged. One confirmation at the end covers a series of reads. */
+/* After a read, the leader has to confirm that the file is unchanged. One confirmation at the end covers a series of
+ * reads. */
 static void read_done(struct cow_read *read, int result)
 {
     struct reading *x = container_of(read, struct reading, read);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps the uploads of one worker within worker.upload_rate: a leaky bucket, first come, first served. Owner: the background loop. */
+/* Keeps the uploads of one worker within worker.upload_rate: a leaky bucket, first come, first served. Owner: the
+ * background loop. */
 #pragma once
 
 #include "base/data/rate.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads a file for an upload, as any client does: through libcurvine. So blocks may be here, on other workers or in the store. The
- * session opens with the first file. Owner: the background loop.
+ * Reads a file for an upload, as any client does: through libcurvine. So blocks may be here, on other workers or in the
+ * store. The session opens with the first file. Owner: the background loop.
  */
 #pragma once
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes and deletes the segments of a file that has outgrown the cache (ufs/ufs_segments.h). Both can be repeated, so they need no
- * tags and no conditions. A segment may be replaced while it is read: readers take from it only bytes that nobody has written since.
- * If the file extends an object, the first upload copies that into segments.
+ * Writes and deletes the segments of a file that has outgrown the cache (ufs/ufs_segments.h). Both can be repeated, so
+ * they need no tags and no conditions. A segment may be replaced while it is read: readers take from it only bytes that
+ * nobody has written since. If the file extends an object, the first upload copies that into segments.
  *
  * While such a file is open, Curvine moves its blocks to other workers, or uploads them to staging keys. After the
  * close, the store joins them into one object. Blocks that an SDK has mapped into memory stay in the cache.

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Aborts the multipart uploads that a step leaves open, since their parts cost money. Besides the recorded one there may be
- * *orphaned uploads*: a worker died before it reported the id, or the response with the id was lost.
+ * Aborts the multipart uploads that a step leaves open, since their parts cost money. Besides the recorded one there
+ * may be *orphaned uploads*: a worker died before it reported the id, or the response with the id was lost.
  *
  * A bucket does not say who began an upload, and other programs have some, too. So this file aborts only an upload to
  * the step's own key that began between the step and its last attempt. The step ends only after that, so a new leader

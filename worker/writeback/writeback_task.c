@@ -178,7 +178,8 @@ static void part_arrived(struct ufs_upload *up, const struct ufs_part *part)
     (void)buf_append(&container_of(up, struct task, upload)->parts, part, sizeof(*part));
 }
 
-/* Returns the attributes that the object inherits. An object that overwrites another program's version inherits none. */
+/* Returns the attributes that the object inherits. An object that overwrites another program's version inherits
+ * none. */
 static unsigned unchanged_attributes(const struct rec_writeback_task *w)
 {
     if (!w->previous.key.n || (w->flags & WRITEBACK_OVERWRITE && text_equal(w->key, w->previous.key)))
@@ -303,7 +304,8 @@ static bool is_renamed(const struct task *t)
     return !text_equal(t->what.key, t->what.previous.key);
 }
 
-/* Falls back from a rename to a write: the previous object is gone or another file, or the new key is on another file system. */
+/* Falls back from a rename to a write: the previous object is gone or another file, or the new key is on another file
+ * system. */
 static void write_instead(struct task *t)
 {
     t->moves = false;

@@ -6,11 +6,11 @@
  * An entry that cannot go on is checked again after an eighth of its age, so no lost wake-up can hang it. It also
  * registers with the entry that it waits for, which wakes the last such waiter when it ends.
  *
- * - K1. Each request is conditional on the object that the ledger knows. If it finds another object, a write is blocked, and a deletion
- *   ends.
- * - K2. An attempt with an unknown outcome may still reach the store. So its key and its source take no other request until the
- *   fence is over. If a retry has succeeded, the entry still ends at once. After the fence, a worker checks the written key
- *   again.
+ * - K1. Each request is conditional on the object that the ledger knows. If it finds another object, a write is
+ *   blocked, and a deletion ends.
+ * - K2. An attempt with an unknown outcome may still reach the store. So its key and its source take no other request
+ *   until the fence is over. If a retry has succeeded, the entry still ends at once. After the fence, a worker checks
+ *   the written key again.
  * - K3. Before a request replaces or deletes an object, the object is copied to the staging key of the inode whose
  *   content it is, if that inode still needs it. That is so if the inode has a name, a write, a reader or a place in
  *   the trash, or if a file that has overwritten it must still inherit its headers. The entry waits until that copy
@@ -20,14 +20,14 @@
  *   cache.
  * - K5. A removed key may *clash* with a write, as the file `a` does with `a/b`. Once the write waits for nothing else,
  *   the deletions of such keys go first. They then wait only for each other, and by W1 and W2 of ledger_wait.c.
- * - K6. A bucket renames by a copy and a deletion. A store that can move a file moves it instead, if the old key's next entry is a
- *   deletion.
- *   It still copies if a failed rename covers the old key. It also copies if a marker with an entry covers that key, and the marker has an
- *   object, a request or an earlier generation.
+ * - K6. A bucket renames by a copy and a deletion. A store that can move a file moves it instead, if the old key's next
+ *   entry is a deletion.
+ *   It still copies if a failed rename covers the old key. It also copies if a marker with an entry covers that key,
+ *   and the marker has an object, a request or an earlier generation.
  * - K7. Each key and each inode has one request at a time.
- * - K8. A directory that takes the key of a removed or renamed one inherits nothing from it. So a store with real directories resets the
- *   ACL and the user. attributes. If the renamed directory has not reached its new key yet, they are first saved on an empty staging
- *   directory, as in K3.
+ * - K8. A directory that takes the key of a removed or renamed one inherits nothing from it. So a store with real
+ *   directories resets the ACL and the user. attributes. If the renamed directory has not reached its new key yet, they
+ *   are first saved on an empty staging directory, as in K3.
  * The leader cancels an upload when no entry wants its inode at that key any more.
  */
 #include "attachment/attachment_key.h"
@@ -77,7 +77,8 @@ static void count_wait(const struct ledger *l, enum writeback_reason reason)
     writeback_count(l->u, branches[reason]);
 }
 
-/* Records why the visited entry or inode waits, and when to visit it again. until_ns is 0 if the end of the wait is not known. */
+/* Records why the visited entry or inode waits, and when to visit it again. until_ns is 0 if the end of the wait is not
+ * known. */
 static void note_wait(struct visit n, enum writeback_reason reason, uint64_t until_ns)
 {
     struct ledger *l = n.l;

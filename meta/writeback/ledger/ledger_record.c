@@ -2,7 +2,8 @@
 /*
  * Turns the inodes in the inbox (writeback_inbox.h) into entries, and keeps the links between inodes, keys and entries.
  * - A file that was never finalized gets a write only if it is renamed over another file.
- * - A renamed directory also gets a *rename entry*. That has the directory listed, and puts its inodes into the inbox, a page at a time.
+ * - A renamed directory also gets a *rename entry*. That has the directory listed, and puts its inodes into the inbox,
+ *   a page at a time.
  * - A file is *sparse* if it has more holes than data, and over 1 GiB of holes. Any other file is *large* if it has at
  *   least 4 MiB of data, and otherwise *small*.
  * - A write is a *log* if it appends less than 4 MiB to an object of 1 MiB or more.
@@ -105,7 +106,8 @@ static enum ledger_kind data_kind(const struct meta_inode *i)
     return holes > data && holes > SPARSE_BYTES ? KIND_SPARSE : data >= WRITEBACK_LARGE_BYTES ? KIND_LARGE : KIND_SMALL;
 }
 
-/* Adds an entry that says that the key should hold this inode, or nothing. The new entry replaces the key's open entry. */
+/* Adds an entry that says that the key should hold this inode, or nothing. The new entry replaces the key's open
+ * entry. */
 static struct ledger_entry *add_entry(struct ledger *l, struct ledger_key *k, const struct meta_inode *i, bool writes)
 {
     struct text scope = {};

@@ -92,7 +92,8 @@ static uint32_t queue_of(const struct meta_ledger_entry *e)
 
 enum index { INDEX_ORDER, INDEX_ARRIVAL, INDEX_DUE, INDEX_COUNT };
 
-/* Returns the entry's key in an index, or an empty key if the entry is not in that index. A write is due when its inode is. */
+/* Returns the entry's key in an index, or an empty key if the entry is not in that index. A write is due when its inode
+ * is. */
 static struct text index_key(const struct ledger *l, struct ledger_ref id, const struct meta_ledger_entry *e,
                              enum index index, uint8_t out[META_KEY_MAX])
 {

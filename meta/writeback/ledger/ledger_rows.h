@@ -15,9 +15,10 @@
  *      ledger_wait.c        who waits for whom
  *      ledger_rows.c        transactions
  *
- * All of them work in small transactions. A transaction loads rows, changes its copies, and commits them with their indexes and counts.
- * A row that is not in memory reads as absent and sets `error`, so the rules need no error handling. Such a transaction commits
- * nothing, and neither does a dry run. Scans and counts do not show a transaction's own changes.
+ * All of them work in small transactions. A transaction loads rows, changes its copies, and commits them with their
+ * indexes and counts. A row that is not in memory reads as absent and sets `error`, so the rules need no error
+ * handling. Such a transaction commits nothing, and neither does a dry run. Scans and counts do not show a
+ * transaction's own changes.
  */
 #pragma once
 

@@ -10,8 +10,8 @@
  *      any file, for a minute after a short-lived one              after 1 s
  *      other new data                                              at once
  *
- * A file is *short-lived* if it was renamed or removed within a second of its last write. Removals and the files of a delegated directory
- * also wait a second.
+ * A file is *short-lived* if it was renamed or removed within a second of its last write. Removals and the files of a
+ * delegated directory also wait a second.
  *
  * - S4. Only a finalized version is uploaded to a visible key. A marker is sent in exactly the version of its entry,
  *   and the entry holds its bytes if they are at most 4 KiB. A file that has left the entry's key is also sent in
@@ -116,7 +116,8 @@ static bool path_seems_temporary(struct text key)
     return false;
 }
 
-/* Returns when the write is due, or UINT64_MAX for after the last close. Delays save requests, and cannot break the order. */
+/* Returns when the write is due, or UINT64_MAX for after the last close. Delays save requests, and cannot break the
+ * order. */
 uint64_t ledger_due_ns(struct ledger *l, struct writeback_item *t, const struct ledger_entry *e)
 {
     const struct meta_inode *i = &t->inode;

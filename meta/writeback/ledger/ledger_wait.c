@@ -3,26 +3,34 @@
  * Decides which entry of the ledger must wait for which, so that the store gets data before markers and deletions
  * (rules W1 to W6). An entry waits only for one of lower rank, so waits form no cycle. Nothing here changes a row.
  *
- * A write has *failed* after five failed attempts (15 s), after a conflict, or if it has no version to send. It has also failed if it was to
- * rename a file, an attempt has failed, and the file has its old name again. A directory's rename has failed if the directory cannot be
- * listed. The ledger keeps retrying failed entries. A rename entry never waits.
- * - W1. An entry waits for those of its key. A write also waits for the writes of its inode, and for writes that clash with it.
- * - W2. An entry waits for a rename whose old prefix lies above or below its key. In W4 and W5, a rename counts as a write at its new prefix.
- * - W3. In a store with real directories, a write waits for a parent that may be missing. In any store, a directory's deletion waits for
- *   everything below it. A directory is *private* if its group or others lack r-x. If a private directory is new or renamed, or has new rights
- *   in a bucket, a write below it waits for all directories above its key.
- * - W4. A marker waits for all writes in its scope, also for failed ones. A small file waits for the large files in and below its directory,
- *   except for failed writes, sparse files and logs. If the small file was itself renamed to its key, it waits for such large files anywhere,
- *   because it may be the commit of a format that we do not know. If a job removes an older, unsent file beside a new marker, it may be
- *   deleting that checkpoint. The marker's scope then grows by one directory.
- * - W5. A deletion waits for the deletions of the markers whose scope has its key. It also waits for all writes of the attachment except logs,
- *   because any of them may be its replacement. So one refused file stops all later deletions. A sparse file or a failed rename stops a
- *   deletion in only two cases. Either it is the new name of the deleted file, or it lies in or below the nearest directory above the deleted
- *   key that the user has not removed. A file whose key the store cannot hold stops a deletion only in the first case.
- *   A file counts as sparse once its write has found that another program has deleted or replaced its object, unless the file is a
- *   marker or has unsaved data. It still stops the deletions near it, which may be those of the last whole checkpoint.
+ * A write has *failed* after five failed attempts (15 s), after a conflict, or if it has no version to send. It has
+ * also failed if it was to rename a file, an attempt has failed, and the file has its old name again. A directory's
+ * rename has failed if the directory cannot be listed. The ledger keeps retrying failed entries. A rename entry never
+ * waits.
+ * - W1. An entry waits for those of its key. A write also waits for the writes of its inode, and for writes that clash
+ *   with it.
+ * - W2. An entry waits for a rename whose old prefix lies above or below its key. In W4 and W5, a rename counts as a
+ *   write at its new prefix.
+ * - W3. In a store with real directories, a write waits for a parent that may be missing. In any store, a directory's
+ *   deletion waits for everything below it. A directory is *private* if its group or others lack r-x. If a private
+ *   directory is new or renamed, or has new rights in a bucket, a write below it waits for all directories above its
+ *   key.
+ * - W4. A marker waits for all writes in its scope, also for failed ones. A small file waits for the large files in and
+ *   below its directory, except for failed writes, sparse files and logs. If the small file was itself renamed to its
+ *   key, it waits for such large files anywhere, because it may be the commit of a format that we do not know. If a job
+ *   removes an older, unsent file beside a new marker, it may be deleting that checkpoint. The marker's scope then
+ *   grows by one directory.
+ * - W5. A deletion waits for the deletions of the markers whose scope has its key. It also waits for all writes of the
+ *   attachment except logs, because any of them may be its replacement. So one refused file stops all later deletions.
+ *   A sparse file or a failed rename stops a deletion in only two cases. Either it is the new name of the deleted file,
+ *   or it lies in or below the nearest directory above the deleted key that the user has not removed. A file whose key
+ *   the store cannot hold stops a deletion only in the first case.
+ *   A file counts as sparse once its write has found that another program has deleted or replaced its object, unless
+ *   the file is a marker or has unsaved data. It still stops the deletions near it, which may be those of the last
+ *   whole checkpoint.
  * - W6. An open entry of the phases 4 to 7 also needs *quiet*. That means no removal or rename for 250 ms, no delegated
- *   directory, and no change in the inbox that is older than a recorded one. The leader recalls a delegation after a second.
+ *   directory, and no change in the inbox that is older than a recorded one. The leader recalls a delegation after a
+ *   second.
  *
  * Entries are ranked by generation, then by phase, then by the time of the change. The phases are:
  * - 1: renames

@@ -5,7 +5,8 @@
  *
  *      1. A step ends, and its outcome is committed, before the inode's next one begins. If the outcome is unknown, a
  *         worker checks the store for it.
- *      2. Only an obsolete object is deleted. An object is obsolete when its content is elsewhere, or when nobody can read it any more.
+ *      2. Only an obsolete object is deleted. An object is obsolete when its content is elsewhere, or when nobody can
+ *         read it any more.
  *      3. A step writes only a key that the inode owns or that nobody has reserved. An inode whose key another one
  *         needs moves to its staging key.
  *      4. After a silent worker or an attempt with an unknown outcome, nothing else happens to the inode's keys until

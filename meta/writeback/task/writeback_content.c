@@ -3,8 +3,9 @@
  * Describes a queued file's content in the task of the worker that uploads it, and marks that content as clean after
  * the upload.
  *
- * A clean file resembles an imported one. It has no extent rows, and its base_version is above all versions of written blocks.
- * So a worker that meets this base_version knows that its written block is no longer needed, even without a notification.
+ * A clean file resembles an imported one. It has no extent rows, and its base_version is above all versions of written
+ * blocks. So a worker that meets this base_version knows that its written block is no longer needed, even without a
+ * notification.
  */
 #include "attachment/early_upload.h"
 #include "meta/access/meta_acl.h"
@@ -113,7 +114,8 @@ static void read_previous(const struct writeback_item *t, struct rec_writeback_t
         task->previous.etag = TEXT(""); /* the directory needs an object now, even if it had none */
 }
 
-/* Reads the object that a published file replaces, if this task inherits from it. *ret may borrow from `predecessor`. */
+/* Reads the object that a published file replaces, if this task inherits from it. *ret may borrow from
+ * `predecessor`. */
 static int read_original(const struct writeback_item *t, const struct rec_writeback_task *task,
                          struct writeback_item *predecessor, struct rec_writeback_object *ret)
 {

@@ -11,17 +11,18 @@
  * both objects. So the object keeps the modification time that the file had at the first request, and the step is
  * aborted if a program sets an attribute.
  *
- * The upload begins when the file has one whole part. More parts go whenever the file has grown by writeback_early_bytes (64 MiB). An
- * attempt that runs at the close also sends the short last part. Otherwise the rest goes a tenth of a second after the close.
+ * The upload begins when the file has one whole part. More parts go whenever the file has grown by
+ * writeback_early_bytes (64 MiB). An attempt that runs at the close also sends the short last part. Otherwise the rest
+ * goes a tenth of a second after the close.
  *
- * Downloaders give a file its size first, with fallocate or ftruncate, and fill it in any order. No attempt begins for such a file,
- * because its parts would hold zeros.
+ * Downloaders give a file its size first, with fallocate or ftruncate, and fill it in any order. No attempt begins for
+ * such a file, because its parts would hold zeros.
  *
  * If an attempt reports no parts, no further attempt follows. Errors are left to the ordinary upload.
  *
- * Markers and temporary names wait for their close. So does a private file in a directory that is not private, since cp -p is probably
- * writing it. With a KMS key, the bucket's ETags do not show what a part contains. The parts are then sent again if the worker restarts, or
- * another worker continues.
+ * Markers and temporary names wait for their close. So does a private file in a directory that is not private, since cp
+ * -p is probably writing it. With a KMS key, the bucket's ETags do not show what a part contains. The parts are then
+ * sent again if the worker restarts, or another worker continues.
  *
  * A rename of the file starts its upload again, too.
  */

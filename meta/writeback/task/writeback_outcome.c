@@ -25,7 +25,8 @@ void writeback_obsolete_gone(struct writeback_item *t)
     t->inode.writeback_flags &= ~(uint32_t)(MARK_IN_THE_WAY | MARK_CONFLICT_REPORTED);
 }
 
-/* Returns the stamp of the content that the step has written. A file that copies another object has no other content. */
+/* Returns the stamp of the content that the step has written. A file that copies another object has no other
+ * content. */
 static uint64_t written_stamp(const struct writeback_item *t)
 {
     if (t->row.step == WRITEBACK_UPLOAD)

@@ -3,8 +3,8 @@
  * Walks the upload queue when a worker polls for tasks with --rw. It carries out the plans of the inodes that are due,
  * oldest first, until the worker has no free slots.
  *
- * Plans depend on the time, which only the apply thread has. So the apply thread goes through the inodes twice: first to find all rows that
- * are not in memory, then to change them. Each inode is changed whole or not at all.
+ * Plans depend on the time, which only the apply thread has. So the apply thread goes through the inodes twice: first
+ * to find all rows that are not in memory, then to change them. Each inode is changed whole or not at all.
  */
 #include "meta/writeback/task/writeback_pass.h"
 

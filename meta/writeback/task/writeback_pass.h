@@ -67,5 +67,6 @@ void writeback_outcome_count(const struct writeback_item *t, const struct msg_wr
 void writeback_obsolete_gone(struct writeback_item *t);
 void writeback_object_written(struct writeback_item *t, struct rec_writeback_object object);
 uint64_t writeback_step_done(struct writeback_item *t);
-/* Records a step that the store has not carried out. Returns whether the next step may begin at once, without an error. */
+/* Records a step that the store has not carried out. Returns whether the next step may begin at once, without an
+ * error. */
 bool writeback_not_written(struct writeback_item *t, const struct msg_writeback_report *msg);

@@ -135,7 +135,8 @@ int writeback_rewrite_settle(struct run *u, const struct handle *h)
     return 0;
 }
 
-/* Has an import removed the file? It then still names its object, which write-back takes from a file that a user removes. */
+/* Has an import removed the file? It then still names its object, which write-back takes from a file that a user
+ * removes. */
 static bool was_replaced(const struct meta_inode *i)
 {
     return !i->nlink && !i->writeback_due_ns && i->ufs_at.n && !writeback_is_staging_key(writeback_object_of(i).key);
@@ -156,8 +157,8 @@ int writeback_rewrite_check_open(struct run *u, const struct meta_inode *i, uint
     return check_file(u, &dir, name, i, (flags & (O_APPEND | O_TRUNC)) != O_APPEND);
 }
 
-/* A kernel locks a directory during each create, so the checks would make parallel writers take turns. They get none, and
- * conflict if the object exists. */
+/* A kernel locks a directory during each create, so the checks would make parallel writers take turns. They get none,
+ * and conflict if the object exists. */
 int writeback_rewrite_check_create(struct run *u, const struct meta_inode *dir, struct text name)
 {
     if (!applies(u, dir))

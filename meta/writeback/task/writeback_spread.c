@@ -48,7 +48,8 @@ static int read_page(struct run *u, uint32_t attachment, struct page *p)
     return p->last ? 0 : r;
 }
 
-/* Clears the error of a moved inode. The error was about another key, and a waiting rename must not take it for its own. */
+/* Clears the error of a moved inode. The error was about another key, and a waiting rename must not take it for its
+ * own. */
 static int unblock(struct run *u, uint64_t inode, bool put)
 {
     struct writeback_item t;
@@ -58,7 +59,8 @@ static int unblock(struct run *u, uint64_t inode, bool put)
     return r;
 }
 
-/* May the store have other objects in the directory than the cache? Then it is listed again before its names are queued. */
+/* May the store have other objects in the directory than the cache? Then it is listed again before its names are
+ * queued. */
 static bool may_have_new_names(const struct run *u, const struct meta_inode *i)
 {
     return S_ISDIR(i->mode) && !i->writeback_due_ns && !(i->flags & INODE_LISTING_UNKNOWN) && i->ufs_at.n &&

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Exponential backoff: a pause that doubles with each failure, up to a limit. The caller adds jitter if it needs any. */
+/* Exponential backoff: a pause that doubles with each failure, up to a limit. The caller adds jitter if it needs
+ * any. */
 #pragma once
 
 #include <stdint.h>

@@ -4,8 +4,8 @@
 
 #include <stddef.h>
 
-/* The first i below count for which `condition` holds, or count if it holds for none. Where it holds for one i, it must hold for
- * all greater ones. The result has the type of count:
+/* The first i below count for which `condition` holds, or count if it holds for none. Where it holds for one i, it must
+ * hold for all greater ones. The result has the type of count:
  *
  *      uint32_t at = search_first(i, table->count, table->rows[i].id >= id);
  */

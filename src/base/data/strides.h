@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Finds a repeating pattern in the forward jumps of a reader, such as the same columns in each row group of a table. A *range* is what was
- * read between two jumps. A zeroed struct is empty. Any thread may use it without a lock: a race only causes a wrong
- * prediction.
+ * Finds a repeating pattern in the forward jumps of a reader, such as the same columns in each row group of a table. A
+ * *range* is what was read between two jumps. A zeroed struct is empty. Any thread may use it without a lock: a race
+ * only causes a wrong prediction.
  */
 #pragma once
 

@@ -25,7 +25,8 @@ bool address_is_complete(const char *text);
 /* Returns whether "host:port" has this host. An IPv6 address may be given with or without its brackets. */
 bool address_has_host(struct text address, struct text host);
 
-/* Returns whether a listener on this host has all interfaces: "::", "*" and "" for IPv4 and IPv6, "0.0.0.0" for IPv4. */
+/* Returns whether a listener on this host has all interfaces: "::", "*" and "" for IPv4 and IPv6, "0.0.0.0" for
+ * IPv4. */
 bool address_is_wildcard(const char *host);
 
 /* Returns whether the text has the form of a host: an IPv4 or IPv6 address, a name, or "*" or "" for all interfaces. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A setting is NAME=VALUE as a user typed it. A message about a wrong one leaves out the value, which may be a secret. */
+/* A setting is NAME=VALUE as a user typed it. A message about a wrong one leaves out the value, which may be a
+ * secret. */
 #pragma once
 
 #include <string.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Extended attributes in one piece of memory. Each entry is a u8 and a le16 with the lengths of name and value, then both. */
+/* Extended attributes in one piece of memory. Each entry is a u8 and a le16 with the lengths of name and value, then
+ * both. */
 #pragma once
 
 #include <errno.h>

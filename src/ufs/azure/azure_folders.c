@@ -2,10 +2,11 @@
 /*
  * Starts the operations on Azure, once it is known how the account keeps directories.
  *
- * An account with a hierarchical namespace has folders, and so has a container that Hadoop writes. The first operation on a directory of
- * az:// queries the kind of the account. A listing of folders is not in the order of keys, so it goes directory by directory.
- * A folder that a PUT through the gateway has created is deleted with its last key. Any other directory stays when it becomes empty. A folder
- * that is removed and created again before write-back gets its parent's default ACL, or else rwxr-x---. It keeps its owner and group.
+ * An account with a hierarchical namespace has folders, and so has a container that Hadoop writes. The first operation
+ * on a directory of az:// queries the kind of the account. A listing of folders is not in the order of keys, so it goes
+ * directory by directory. A folder that a PUT through the gateway has created is deleted with its last key. Any other
+ * directory stays when it becomes empty. A folder that is removed and created again before write-back gets its parent's
+ * default ACL, or else rwxr-x---. It keeps its owner and group.
  */
 #include "base/error.h"
 #include "base/log.h"

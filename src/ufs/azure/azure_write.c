@@ -10,8 +10,8 @@
  *
  * Copies use Put Blob From URL, which is atomic. Copy Blob would show an empty blob while it runs.
  *
- * We drop the blocks of an abandoned upload, unless an older blob must stay: the write would change its ETag and time, and might bill a
- * version.
+ * We drop the blocks of an abandoned upload, unless an older blob must stay: the write would change its ETag and time,
+ * and might bill a version.
  *
  * If a firewall stops a copy inside the account, the bytes pass through a worker.
  */

@@ -92,7 +92,8 @@ struct bucket_dialect {
     int (*request)(struct bucket_write *x);
     /* Handles the response to a write's request. Returns an enum bucket_next or an error. */
     int (*written)(struct bucket_write *x, int result);
-    /* Runs when a HEAD has found the write's result at the key. Returns true if further requests are due. May be NULL. */
+    /* Runs when a HEAD has found the write's result at the key. Returns true if further requests are due. May be
+     * NULL. */
     bool (*follows_up)(struct bucket_write *x);
     /* Returns whether this header of a HEAD holds the permissions of a file. May be NULL. */
     bool (*is_of_access)(const char *line);

@@ -539,8 +539,9 @@ static bool has_tags(const struct bucket_write *x)
     return strtoul(bucket_headers_value(&x->inherited, "x-amz-tagging-count"), NULL, 10) > 0;
 }
 
-/* Must the write fail if we may not read tags? A HEAD then does not count them either. The probe of an attachment checks
- * that right, unless tags=none. An older attachment may lack it, and can still change the objects that Curvine wrote. */
+/* Must the write fail if we may not read tags? A HEAD then does not count them either. The probe of an attachment
+ * checks that right, unless tags=none. An older attachment may lack it, and can still change the objects that Curvine
+ * wrote. */
 static bool needs_right_to_tags(const struct bucket_write *x)
 {
     if (strcmp(ufs_param(x->job->op->ufs, "tags"), "none") == 0)

@@ -4,7 +4,8 @@
  * and for S3 the region and the endpoint. The caller adds them to a store's parameters, so that other hosts use the
  * same source.
  *
- * This reads variables and small files, and sends no request. A metadata service counts only if a variable names its address.
+ * This reads variables and small files, and sends no request. A metadata service counts only if a variable names its
+ * address.
  */
 #pragma once
 

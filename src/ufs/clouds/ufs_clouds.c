@@ -3,9 +3,10 @@
  * Defines the ops tables of the object stores, and chooses the API (S3, Azure, Google or OSS) through which a bucket is
  * reached.
  *
- * Largest objects and parts: Azure 190 TiB, 50,000 of 4000 MiB; Google 5 TiB, 32 in a compose; Alibaba 48.8 TB, 10,000 of 5 GB. Sources:
- * "Scalability and performance targets for Blob storage", "Quotas & limits", "Limits". The statuses to retry are those of their SDKs for
- * Python.
+ * Largest objects and parts: Azure 190 TiB, 50,000 of 4000 MiB; Google 5 TiB, 32 in a compose; Alibaba 48.8 TB, 10,000
+ * of 5 GB. Sources:
+ * "Scalability and performance targets for Blob storage", "Quotas & limits", "Limits". The statuses to retry are those
+ * of their SDKs for Python.
  */
 #include "ufs/azure/azure.h"
 #include "ufs/google/google.h"

@@ -2,8 +2,8 @@
 /*
  * Builds the requests that write to Google Cloud Storage, and interprets their responses.
  *
- * Its resumable uploads take one part at a time, and its XML API's multipart uploads take no conditions. So parts are hidden objects at
- * the top of the attachment, which Compose joins, 32 at a time, and deletes:
+ * Its resumable uploads take one part at a time, and its XML API's multipart uploads take no conditions. So parts are
+ * hidden objects at the top of the attachment, which Compose joins, 32 at a time, and deletes:
  *
  *      .curvine-upload-HEX-00000     empty: the upload is open. Its metadata has the key and the id. The last Compose consumes it
  *      .curvine-upload-HEX-00001     a part

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Presents responses of the Hub's API as files, so that a gateway can pass them on, and the workers cache them like any file.
+ * Presents responses of the Hub's API as files, so that a gateway can pass them on, and the workers cache them like any
+ * file.
  *
  * Such a file is a *record*. The leader first needs its size, and a worker fetches it later. The API's response for a
  * commit has counters that change between those two requests, so its file has a fixed size and is padded with blanks.

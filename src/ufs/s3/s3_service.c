@@ -5,22 +5,25 @@
  * Where a vendor's pages leave doubt, nothing relies on the feature. The forbid-overwrite headers are only a second
  * guard, after a check of the key.
  *
- * OSS     "Compatibility with Amazon S3", "Accessing OSS with the AWS SDK", "UploadPartCopy": the endpoint, virtual hosts only, the supported
- *         calls, whole copies up to 1 GB. Assumed: ETags in capitals (we ignore their case); that S3 requests heed its header;
- *         ListMultipartUploads, which that list lacks.
- * COS     "PUT Object", "PUT Object - Copy", "Initiate Multipart Upload": the endpoint, the APPID, a required Content-Type, errors inside
- *         200 OK, its header in buckets without versioning. Assumed: that S3 requests heed its header.
- * Google  "XML API multipart uploads", "HTTP headers", "Transcoding": uploads in parts with Content-MD5, no header for copied ranges,
- *         gzip. Assumed: the region auto; that writes take no If-Match.
- * R2      "S3 API compatibility", "Conditional operations": the endpoint, the region, all conditions. Assumed: that it sends no
- *         100 Continue.
+ * OSS     "Compatibility with Amazon S3", "Accessing OSS with the AWS SDK", "UploadPartCopy": the endpoint, virtual
+ *         hosts only, the supported calls, whole copies up to 1 GB. Assumed: ETags in capitals (we ignore their case);
+ *         that S3 requests heed its header; ListMultipartUploads, which that list lacks.
+ * COS     "PUT Object", "PUT Object - Copy", "Initiate Multipart Upload": the endpoint, the APPID, a required
+ *         Content-Type, errors inside 200 OK, its header in buckets without versioning. Assumed: that S3 requests heed
+ *         its header.
+ * Google  "XML API multipart uploads", "HTTP headers", "Transcoding": uploads in parts with Content-MD5, no header for
+ *         copied ranges, gzip. Assumed: the region auto; that writes take no If-Match.
+ * R2      "S3 API compatibility", "Conditional operations": the endpoint, the region, all conditions. Assumed: that it
+ *         sends no 100 Continue.
  *
  * Quirks that any service may have:
  *
- *  - It unpacks objects that are stored with gzip: we request the stored bytes again. A response without the object's size is an error.
+ *  - It unpacks objects that are stored with gzip: we request the stored bytes again. A response without the object's
+ *    size is an error.
  *  - It wants If-Match without quotes (Ceph): we send it so, after the first refusal of a condition that holds.
  *  - It returns 409 at the end of an upload in parts: we begin a new upload.
- *  - It declines a CRC, a copy or a listing of parts, or responds to one without a result: we send the bytes, with an MD5.
+ *  - It declines a CRC, a copy or a listing of parts, or responds to one without a result: we send the bytes, with an
+ *    MD5.
  *  - It demands Content-MD5 (object lock): after the first refusal, we read parts above 16 MiB twice.
  *
  * Requests to a directory bucket (S3 Express One Zone) are signed with the user's own credentials, not with those of a

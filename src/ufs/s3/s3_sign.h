@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Signing of S3 requests: AWS Signature Version 4 (the published description "Signing AWS API requests"), for S3 and STS.
+ * Signing of S3 requests: AWS Signature Version 4 (the published description "Signing AWS API requests"), for S3 and
+ * STS.
  */
 #pragma once
 

@@ -9,12 +9,14 @@
  * With CV_BLOCKS_SKIP=data or =index in the environment the syncs of data files, or of the index, are left out: the
  * tests have to notice.
  *
- * ORACLE lies on another file system. BOOT is a number that stands for the boot id. Status 1: something is lost or wrong.
+ * ORACLE lies on another file system. BOOT is a number that stands for the boot id. Status 1: something is lost or
+ * wrong.
  *
- * Written inodes have pages that carry (inode, page, stamp) and content that follows from it; stamps rise. A line "B inode
- * stamp" says that a run writes stamps above this one, "S inode stamp" that those up to this one were synced, "C inode stamp"
- * that they were committed to the master without a sync (their length is asked for; what is lost of it is damaged, never
- * zeros), "Z inode 0" that the inode is cut to nothing, "E inode epoch" that an epoch was begun. Which pages were written with which stamp follows from the seed of the stamp. Filled inodes are right or absent, read
+ * Written inodes have pages that carry (inode, page, stamp) and content that follows from it; stamps rise. A line "B
+ * inode stamp" says that a run writes stamps above this one, "S inode stamp" that those up to this one were synced, "C
+ * inode stamp" that they were committed to the master without a sync (their length is asked for; what is lost of it is
+ * damaged, never zeros), "Z inode 0" that the inode is cut to nothing, "E inode epoch" that an epoch was begun. Which
+ * pages were written with which stamp follows from the seed of the stamp. Filled inodes are right or absent, read
  * without their CRCs, as a client reads an exported file.
  */
 #include <fcntl.h>

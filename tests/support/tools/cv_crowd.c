@@ -1,15 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Simulates many mounts, or many workers, with the real protocol. Each finds the leader by itself, over connections of its own.
+ * Simulates many mounts, or many workers, with the real protocol. Each finds the leader by itself, over connections of
+ * its own.
  *
  *      cv-crowd [-w] [-f FIRST] MASTERS COUNT [idle|mute]
  *
- * A mount opens a session and renews it every second, with the report of a busy mount: 12 operations and 16 hot inodes (idle:
- * without those; mute: without a report). Mount N is the host "crowd-N" and reads N MiB a second; FIRST is the lowest N. It checks in, and tells a new leader its
- * open file. On SIGUSR1 each gets the map of workers, and opens the files /dataset/0 to 9 one after the other; it keeps the last.
- * With -w they are workers, which register and send heartbeats. Each has blocks without end, and checks them at the pace of a real
- * worker. Each also checks the session of one local client, lists the jobs and attachments, and polls for uploads, of which it takes none.
- * With $CURVINE_KEY_FILE, all use that key. tests/stress/growth checks that they send all that real ones send.
+ * A mount opens a session and renews it every second, with the report of a busy mount: 12 operations and 16 hot inodes
+ * (idle:
+ * without those; mute: without a report). Mount N is the host "crowd-N" and reads N MiB a second; FIRST is the lowest
+ * N. It checks in, and tells a new leader its open file. On SIGUSR1 each gets the map of workers, and opens the files
+ * /dataset/0 to 9 one after the other; it keeps the last.
+ * With -w they are workers, which register and send heartbeats. Each has blocks without end, and checks them at the
+ * pace of a real worker. Each also checks the session of one local client, lists the jobs and attachments, and polls
+ * for uploads, of which it takes none. With $CURVINE_KEY_FILE, all use that key. tests/stress/growth checks that they
+ * send all that real ones send.
  *
  * It prints "ready" when all have been served, "opened" after the dataset, and "back" when a new leader has served all.
  */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-dirwalk DIR: telldir(), seekdir() and rewinddir() on a directory of plain names, while names are removed and made. What
- * stays all the time must be seen exactly once from any position on; a position stays what it was.
+ * cv-dirwalk DIR: telldir(), seekdir() and rewinddir() on a directory of plain names, while names are removed and made.
+ * What stays all the time must be seen exactly once from any position on; a position stays what it was.
  */
 #include <dirent.h>
 #include <errno.h>

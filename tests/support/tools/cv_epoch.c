@@ -12,11 +12,12 @@
  * A DIR that begins with ':' is read through the library; with $TICKETS set, by tickets. There $WARM epochs may come
  * first. A third number then gives the master requests of the last one.
  *
- * $RANKS ranks divide such an epoch among them, and the third number is their sum. They take turns. Each has a new handle and new
- * tickets, as the loaders of a job have for the files of a new shuffle. With TICKETS=ahead, a rank fills its next 512 tickets at once.
- * With $RANK, only that one of them runs.
+ * $RANKS ranks divide such an epoch among them, and the third number is their sum. They take turns. Each has a new
+ * handle and new tickets, as the loaders of a job have for the files of a new shuffle. With TICKETS=ahead, a rank fills
+ * its next 512 tickets at once. With $RANK, only that one of them runs.
  *
- * With $PAUSE set, it prints "paused" after filling tickets and before the last epoch. It then waits until the file $PAUSE exists.
+ * With $PAUSE set, it prints "paused" after filling tickets and before the last epoch. It then waits until the file
+ * $PAUSE exists.
  */
 #include <err.h>
 #include <fcntl.h>

@@ -1,26 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Clients that must not notice: many, each with a session of its own, make, remove, rename, change, look up and list a few
- * names that all of them share, while somebody kills what leads. Every call, answer and error is kept with its times and
- * held against linear.h at the end. An answer that a file system cannot give (no connection, session ended, deadline) is an
- * application error: the library is to retry until there is a leader.
+ * Clients that must not notice: many, each with a session of its own, make, remove, rename, change, look up and list a
+ * few names that all of them share, while somebody kills what leads. Every call, answer and error is kept with its
+ * times and held against linear.h at the end. An answer that a file system cannot give (no connection, session ended,
+ * deadline) is an application error: the library is to retry until there is a leader.
  *
  *      cv-failover run    --masters A,B,C --history FILE [--kills FILE] [--clients N] [--keys K] [--seconds S] [--root /path]
  *                         [--first N] [--joint] [--phases] [--readers N]
  *      cv-failover check  --history FILE [--kills FILE] [--phases]
  *      cv-failover signal KILL|STOP|CONT --kills FILE --what TEXT PID...
  *
- * "run" ends after S seconds or on SIGTERM, writes the history, and does what "check" does: 0 when nothing is wrong. It says
- * "running" on its output once all clients have made a change. "signal" notes the time and then sends it to the processes.
+ * "run" ends after S seconds or on SIGTERM, writes the history, and does what "check" does: 0 when nothing is wrong. It
+ * says "running" on its output once all clients have made a change. "signal" notes the time and then sends it to the
+ * processes.
  *
  * How long a failover is: from the signal until a change that was begun after it is acknowledged: the first one of any
  * client ("service"), and each client's own first ("client": what it was doing when the leader died comes before that).
  *
- * Kills are lines of a file: clock_ns() and what was done; "CONT ...", the end of what was done before, is none. --phases:
+ * Kills are lines of a file: clock_ns() and what was done; "CONT ...", the end of what was done before, is none.
+ * --phases:
  * also what went through from each until the next line. --first, --joint: the number of the first client; several runs
  * with different ones may share names, are not checked each by itself, and their histories, one behind the other in one
- * file, are checked as one. --readers: so many of the clients only look, and do not wait long for an answer: who changes
- * something, or asks for what is being changed, waits for a majority, and would never see what a leader without one tells.
+ * file, are checked as one. --readers: so many of the clients only look, and do not wait long for an answer: who
+ * changes something, or asks for what is being changed, waits for a majority, and would never see what a leader without
+ * one tells.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -340,8 +343,8 @@ static int by_answer(const void *a, const void *b)
     return x->answer_ns < y->answer_ns ? -1 : x->answer_ns > y->answer_ns;
 }
 
-/* What went through in all phases of this kind: operations answered in them, and the longest time without an acknowledged
- * change. h: by time of the answer. */
+/* What went through in all phases of this kind: operations answered in them, and the longest time without an
+ * acknowledged change. h: by time of the answer. */
 static void print_phases(const struct history *h, const struct kill *kills, unsigned n, const char *what)
 {
     double *ms = calloc(h->count + 1, sizeof(double)), seconds = 0, silence = 0;

@@ -1,15 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An HTTP relay that makes a service on loopback look far away. Each request is passed on MS later, and each connection carries at
- * most MIB a second, as that of a large object store does. Bodies go through a pipe, which leaves the processor to what is measured.
+ * An HTTP relay that makes a service on loopback look far away. Each request is passed on MS later, and each connection
+ * carries at most MIB a second, as that of a large object store does. Bodies go through a pipe, which leaves the
+ * processor to what is measured.
  *
- *      cv-far --listen PORT --to PORT [--ms 20] [--mib 40] [--stall TEXT] [--stall-seconds 2] [--gate TEXT FILE] [--most N]
+ *      cv-far --listen PORT --to PORT [--ms 20] [--mib 40] [--stall TEXT] [--stall-seconds 2] [--gate TEXT FILE]
+ *      [--most N]
  *
  *      --stall   of the requests whose line has TEXT, numbers 20, 120, 220 ... wait longer
  *      --gate    requests whose line has TEXT wait while FILE exists
  *      --most    with more requests in flight, the answer to a GET is "503 SlowDown"
  *
- * Prints "ready". Then "VERB IN_FLIGHT PATH" for each request, where VERB may be LIST; "bytes N" for bodies; "refused" for a 503.
+ * Prints "ready". Then "VERB IN_FLIGHT PATH" for each request, where VERB may be LIST; "bytes N" for bodies; "refused"
+ * for a 503.
  */
 #include <err.h>
 #include <fcntl.h>

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Loads the leader of a test's cluster. Prints the answers a second, how many were errors, and the answers of the connection that got
- * fewest. It begins to count when every connection has a session. If a connection has no answer after SECONDS, it goes on until
- * that one has, or until the others have got CONNECTIONS times DEPTH.
+ * Loads the leader of a test's cluster. Prints the answers a second, how many were errors, and the answers of the
+ * connection that got fewest. It begins to count when every connection has a session. If a connection has no answer
+ * after SECONDS, it goes on until that one has, or until the others have got CONNECTIONS times DEPTH.
  *
  *      cv-flood read|write ADDRESS SECONDS CONNECTIONS DEPTH        DEPTH: requests that each connection keeps in flight
  *
- * read is getattr of the root. write sets its mtime, which goes through the journals; DEPTH is then at most master.slots.
+ * read is getattr of the root. write sets its mtime, which goes through the journals; DEPTH is then at most
+ * master.slots.
  */
 #include <err.h>
 #include <inttypes.h>

@@ -5,11 +5,13 @@
  *     cv-floor serve PORT FILES BYTES        keeps the content of cv-epoch's files in memory, and sends ranges of it
  *     cv-floor mount PORT FILES BYTES DIR    as root; runs until DIR is unmounted
  *
- * The mount keeps no state: a name tells its inode, and the inode where its content is. Each of its threads has one connection, and
- * answers a READ with one round trip and a CRC32C. Names are valid for a second, as with cv-fuse. It cannot list a directory.
+ * The mount keeps no state: a name tells its inode, and the inode where its content is. Each of its threads has one
+ * connection, and answers a READ with one round trip and a CRC32C. Names are valid for a second, as with cv-fuse. It
+ * cannot list a directory.
  *
- * A real mount cannot do that. Only an error of OPEN makes the kernel look up a replaced object again, and threads that wait for a silent
- * worker would stop the mount. So this one fetches in OPEN, over one connection whose own thread responds, and READ takes the buffer:
+ * A real mount cannot do that. Only an error of OPEN makes the kernel look up a replaced object again, and threads that
+ * wait for a silent worker would stop the mount. So this one fetches in OPEN, over one connection whose own thread
+ * responds, and READ takes the buffer:
  *
  *     cv-floor async PORT FILES BYTES DIR
  *

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-forge DIR INDEX: change one byte of an entry in the log of a journal that does not run, so well that nothing on that
- * node notices: its checksums are right, and the chain is made anew up to the end. Only other nodes know better.
+ * cv-forge DIR INDEX: change one byte of an entry in the log of a journal that does not run, so well that nothing on
+ * that node notices: its checksums are right, and the chain is made anew up to the end. Only other nodes know better.
  */
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-fsx [-n OPERATIONS] [-s SEED] [-l BYTES] [-c EVERY] [-d] [-r] [-v] FILE: random operations on one file, each held against a model in memory:
- * reads and writes at any offset, appends, truncation both ways, space allocated, punched and zeroed, data and holes looked for,
- * shared mappings read and written, fsync, closing and opening again, two descriptors at once. -c: read it all after so many. -d: with O_DIRECT now and then. -v: says each. Stops at the first byte that differs, saying which of the
- * last operations touched it. In the manner of Apple's fsx, written anew.
+ * cv-fsx [-n OPERATIONS] [-s SEED] [-l BYTES] [-c EVERY] [-d] [-r] [-v] FILE: random operations on one file, each held
+ * against a model in memory:
+ * reads and writes at any offset, appends, truncation both ways, space allocated, punched and zeroed, data and holes
+ * looked for, shared mappings read and written, fsync, closing and opening again, two descriptors at once. -c: read it
+ * all after so many. -d: with O_DIRECT now and then. -v: says each. Stops at the first byte that differs, saying which
+ * of the last operations touched it. In the manner of Apple's fsx, written anew.
  * -r: repeat a write once after EIO, and say so.
  */
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A client that lives through what a test does to the masters: it reads commands, one a line, and answers each with a line
- * "COMMAND... ok MS" or "COMMAND... CV_NAME MS" (the time it took).
+ * A client that lives through what a test does to the masters: it reads commands, one a line, and answers each with a
+ * line "COMMAND... ok MS" or "COMMAND... CV_NAME MS" (the time it took).
  *
  *      cv-hold MASTERS
  *

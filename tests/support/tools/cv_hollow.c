@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A FUSE file system that does next to nothing, for tests/bench/figures-mount. It shows what the kernel's requests alone cost.
+ * A FUSE file system that does next to nothing, for tests/bench/figures-mount. It shows what the kernel's requests
+ * alone cost.
  *
  *     cv-hollow DIR [FILE]     as root; runs until DIR is unmounted
  *
- * One thread answers from memory, with the kernel features that cv-fuse uses. It keeps the first bytes of each file and drops the
- * rest. Every file that is as large as FILE has that one's content, from the page cache. It cannot rename, and it frees nothing.
+ * One thread answers from memory, with the kernel features that cv-fuse uses. It keeps the first bytes of each file and
+ * drops the rest. Every file that is as large as FILE has that one's content, from the page cache. It cannot rename,
+ * and it frees nothing.
  */
 #include <err.h>
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-library CASE DIRECTORY FEATURES: uses libcurvine through its public calls, and stops at the first wrong result. It finds its
- * cluster as any program does. DIRECTORY exists in the namespace. tests/system/library/calls.bats runs it.
+ * cv-library CASE DIRECTORY FEATURES: uses libcurvine through its public calls, and stops at the first wrong result. It
+ * finds its cluster as any program does. DIRECTORY exists in the namespace. tests/system/library/calls.bats runs it.
  */
 #include <dirent.h>
 #include <errno.h>

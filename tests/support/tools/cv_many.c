@@ -4,8 +4,8 @@
  *
  *     cv-many DIR FILES THREADS [PID...]
  *
- * The threads write the files, of 2 MiB each, and then read and compare them. Prints MiB/s of both. Then for each process the most MiB that
- * it had: private, shared, of both together, and mapped of other files than programs.
+ * The threads write the files, of 2 MiB each, and then read and compare them. Prints MiB/s of both. Then for each
+ * process the most MiB that it had: private, shared, of both together, and mapped of other files than programs.
  */
 #include <err.h>
 #include <fcntl.h>

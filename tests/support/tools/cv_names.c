@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cv-names MASTERS DIR COUNT: makes the directory and COUNT empty files in it, name-0000000 and on, 64 at a time: for tests of
- * what large directories cost.
+ * cv-names MASTERS DIR COUNT: makes the directory and COUNT empty files in it, name-0000000 and on, 64 at a time: for
+ * tests of what large directories cost.
  */
 #include <semaphore.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Give the root directory of a namespace to who runs this: it is root's, and tests run as anybody. Who runs the masters may speak
- * for root there. Waits until a master answers; nothing to do for root.
+ * Give the root directory of a namespace to who runs this: it is root's, and tests run as anybody. Who runs the masters
+ * may speak for root there. Waits until a master answers; nothing to do for root.
  *
  *      cv-own MASTERS        HOST:PORT,... or unix:PATH
  */

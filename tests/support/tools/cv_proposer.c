@@ -4,12 +4,13 @@
  * told committed goes to a log that no daemon knows of. The journal may be killed under it at any time: it reconnects,
  * attaches with what it was told, and goes on.
  *
- *      cv-proposer --socket PATH --cluster UUID --log FILE [--window N] [--size BYTES] [--rate PER_SECOND] [--seconds S]
+ *      cv-proposer --socket PATH --cluster UUID --log FILE [--window N] [--size BYTES] [--rate PER_SECOND] [--seconds
+ *      S]
  *
  * Log lines, one write each: "P <crc> <size>" before a proposal is sent, "C <index> <crc> <size>" when a batch was told
  * committed (own or, after a reconnect, as an entry). A log that exists is continued behind its last C line. Ends after
- * S seconds or on SIGTERM, with status 0; 1 when the journal broke a promise. tests/support/tools/journal-oracle holds the log
- * against a dump.
+ * S seconds or on SIGTERM, with status 0; 1 when the journal broke a promise. tests/support/tools/journal-oracle holds
+ * the log against a dump.
  */
 #include <assert.h>
 #include <fcntl.h>

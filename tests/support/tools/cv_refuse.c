@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv-refuse ERRNO CALL,... PROGRAM...: run a program for which these system calls fail, as on an old kernel or in a container. */
+/* cv-refuse ERRNO CALL,... PROGRAM...: run a program for which these system calls fail, as on an old kernel or in a
+ * container. */
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <stddef.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Prints what the caller can do in our own test cluster, for tests/system/access/who-may.bats: r reads, l lists, w writes,
- * and s gets a secret. It finds its key as every program does.
+ * Prints what the caller can do in our own test cluster, for tests/system/access/who-may.bats: r reads, l lists, w
+ * writes, and s gets a secret. It finds its key as every program does.
  *
  *      cv-rights library DIRECTORY FILE KEY-ID     through libcurvine, which all SDKs use
  *      cv-rights worker ADDRESS INODE              at a worker, without asking a master

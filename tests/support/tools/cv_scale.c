@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Makes and reads a namespace of any size, 64 requests at a time, and prints how many it did a second. It finds the cluster as cv does.
- * Name N is the empty file /scale/MILLION/THOUSAND/sample-N.jpg.
+ * Makes and reads a namespace of any size, 64 requests at a time, and prints how many it did a second. It finds the
+ * cluster as cv does. Name N is the empty file /scale/MILLION/THOUSAND/sample-N.jpg.
  *
  *      cv-scale create MILLION                    the million names of that number, from 0 on
  *      cv-scale lookup MILLIONS FIRST COUNT       COUNT look-ups, from FIRST on in one shuffled order of all names

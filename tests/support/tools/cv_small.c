@@ -4,8 +4,9 @@
  *
  *     cv-small DIR THREADS FILES MS STEP...
  *
- * Each thread works in a new directory of its own below DIR. The first step (create or write) makes FILES files in all, or as
- * many as it can in MS milliseconds. The other steps use those files. Each step prints its name and operations a second.
+ * Each thread works in a new directory of its own below DIR. The first step (create or write) makes FILES files in all,
+ * or as many as it can in MS milliseconds. The other steps use those files. Each step prints its name and operations a
+ * second.
  */
 #include <err.h>
 #include <fcntl.h>

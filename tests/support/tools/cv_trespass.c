@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Asks our own test cluster for things by number, as no path would. It finds the cluster and its key as every program does, and prints "ok"
- * or the name of the error.
+ * Asks our own test cluster for things by number, as no path would. It finds the cluster and its key as every program
+ * does, and prints "ok" or the name of the error.
  *
  *      cv-trespass getattr|open INODE      of the leader
  *      cv-trespass layout INODE            keep its layout in the file LAYOUT

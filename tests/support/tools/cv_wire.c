@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A wire between networks of a test's own, which may be cut, lose, delay, double, reorder and throttle while it is in use.
- * One process makes a network namespace for each node, holds a TUN device in each and carries IP packets from one to the
- * other; it needs root and /dev/net/tun, and nothing of the kernel's traffic control. Node N has the address 10.77.0.N.
+ * A wire between networks of a test's own, which may be cut, lose, delay, double, reorder and throttle while it is in
+ * use. One process makes a network namespace for each node, holds a TUN device in each and carries IP packets from one
+ * to the other; it needs root and /dev/net/tun, and nothing of the kernel's traffic control. Node N has the address
+ * 10.77.0.N.
  *
  *      cv-wire SOCKET up NODES [--seed S] [--mtu BYTES]    until SIGTERM, or until who started it ends; "up" when it is
  *      cv-wire SOCKET exec NODE COMMAND...                 become the command, in the network of the node
@@ -19,10 +20,11 @@
  *             rate A B KBYTES      a second at most; what waits for more than QUEUE_MAX packets is lost; 0: any
  *             heal [A B]           undo all of that, in both directions
  *
- * A and B: a node, or "all". Rules but cut and heal are for one direction. What is on its way when a link is cut is lost.
+ * A and B: a node, or "all". Rules but cut and heal are for one direction. What is on its way when a link is cut is
+ * lost.
  *
- * The namespaces have no names: they end with the wire and the processes in them, however those ended. Everything is one
- * thread: packets that are to arrive later stand in a heap by time. Chance is a function of the seed.
+ * The namespaces have no names: they end with the wire and the processes in them, however those ended. Everything is
+ * one thread: packets that are to arrive later stand in a heap by time. Chance is a function of the seed.
  */
 #include <arpa/inet.h>
 #include <errno.h>

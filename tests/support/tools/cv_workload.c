@@ -3,9 +3,9 @@
  * cv-workload ADDRESS SECONDS SEED: writes to a worker, syncs, reads back, and holds everything read against what was
  * acknowledged, while somebody else kills the worker and starts it again. No master is needed: the epochs are ours.
  *
- * One request at a time, so at most one write has an unknown outcome when the connection breaks; each 4 KiB page of it must
- * then be the old or the new one. Acknowledged writes must survive a kill, synced or not (the page cache does). After
- * each break all files are read. Ends with 0 and a summary, or 1 and what was wrong.
+ * One request at a time, so at most one write has an unknown outcome when the connection breaks; each 4 KiB page of it
+ * must then be the old or the new one. Acknowledged writes must survive a kill, synced or not (the page cache does).
+ * After each break all files are read. Ends with 0 and a summary, or 1 and what was wrong.
  */
 #include <semaphore.h>
 #include <stdio.h>

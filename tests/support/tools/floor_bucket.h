@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The least that a cache must do with the objects of the bucket "bucket": signed requests, a checksum, and a copy in the file floor.cache.
- * There is no metadata, no eviction and no retry. Each thread has one connection, and any error ends the process.
+ * The least that a cache must do with the objects of the bucket "bucket": signed requests, a checksum, and a copy in
+ * the file floor.cache. There is no metadata, no eviction and no retry. Each thread has one connection, and any error
+ * ends the process.
  */
 #pragma once
 
@@ -20,9 +21,9 @@ void floor_bucket_load(void);
 /* The threads send the requests of the file floor.requests in turn. Each of its lines is "KEY OFFSET BYTES". */
 void floor_bucket_replay(unsigned threads);
 
-/* Waits for the small object in line NUMBER of floor.requests. A read from its start sends two requests: its own if nobody
- * has sent it, and the next unsent ones in the order of the keys. A cache may send no more if it at most doubles the
- * requests of a reader that can stop at any time. */
+/* Waits for the small object in line NUMBER of floor.requests. A read from its start sends two requests: its own if
+ * nobody has sent it, and the next unsent ones in the order of the keys. A cache may send no more if it at most doubles
+ * the requests of a reader that can stop at any time. */
 void *floor_bucket_read_small(uint64_t number, uint64_t offset, uint64_t n);
 
 /* The object f0 is written once, in order. Each part leaves with its CRC32 as soon as it is written. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node id is the address of a path, and lives for ever. The kernel keeps names for an hour, so each is looked up about once. */
+/* A node id is the address of a path, and lives for ever. The kernel keeps names for an hour, so each is looked up
+ * about once. */
 #include "tests/support/tools/floor_mirror.h"
 
 #include <dirent.h>

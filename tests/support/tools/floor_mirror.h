@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The least that a cache on the local disk can cost behind FUSE: it shows a directory, and computes a CRC32C of what is read. */
+/* The least that a cache on the local disk can cost behind FUSE: it shows a directory, and computes a CRC32C of what is
+ * read. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Is a history linearizable? That is: is there one moment for each operation, between its call and its answer, so that all
- * answers, errors and "no such name" too, are those of one namespace that nobody else touched meanwhile?
+ * Is a history linearizable? That is: is there one moment for each operation, between its call and its answer, so that
+ * all answers, errors and "no such name" too, are those of one namespace that nobody else touched meanwhile?
  *
- * Histories of different keys are independent, so each is checked by itself. A key is a directory with two names, 0 and 1:
+ * Histories of different keys are independent, so each is checked by itself. A key is a directory with two names, 0 and
+ * 1:
  * enough for creating, removing, renaming (one onto the other), looking up, listing, and setting a value by inode.
  *
- * Algorithm: J. Wing, C. Gong, Testing and verifying concurrent objects, 1993, in the just-in-time form of G. Lowe, Testing
- * for linearizability, 2017: go through calls and answers in order of time with the set of all configurations (state, which of
- * the operations under way have happened). An answer keeps those in which its operation has happened, after letting any of
- * the operations under way happen in any order. None left: no order explains the answers. Costs grow with what is under
- * way at once on one key, not with the length.
+ * Algorithm: J. Wing, C. Gong, Testing and verifying concurrent objects, 1993, in the just-in-time form of G. Lowe,
+ * Testing for linearizability, 2017: go through calls and answers in order of time with the set of all configurations
+ * (state, which of the operations under way have happened). An answer keeps those in which its operation has happened,
+ * after letting any of the operations under way happen in any order. None left: no order explains the answers. Costs
+ * grow with what is under way at once on one key, not with the length.
  */
 #pragma once
 

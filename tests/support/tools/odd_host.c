@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * For LD_PRELOAD (odd_host in tests/system/health.bash): a host whose wall clock is ODD_CLOCK seconds ahead, and whose syncs are slow
- * while the file ODD_DISK exists: for as many ms as it has bytes, or until it is deleted.
+ * For LD_PRELOAD (odd_host in tests/system/health.bash): a host whose wall clock is ODD_CLOCK seconds ahead, and whose
+ * syncs are slow while the file ODD_DISK exists: for as many ms as it has bytes, or until it is deleted.
  *
  * With ODD_DIR, symbolic links in that directory change one running process. Their targets are words:
  *

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * For LD_PRELOAD: renames take no flags, as on NFS. A rival creates the names that begin with "raced" just after such a refusal. A link to
- * a name that begins with "resent" is executed twice, as after a lost answer. A rename to a name that begins with "fatal" kills the process.
+ * For LD_PRELOAD: renames take no flags, as on NFS. A rival creates the names that begin with "raced" just after such a
+ * refusal. A link to a name that begins with "resent" is executed twice, as after a lost answer. A rename to a name
+ * that begins with "fatal" kills the process.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An index in memory with the interface of worker/block/disk/block_index.h, for tests under the thread sanitizer, which RocksDB is
- * not built for. Included by one file of a test program, it takes the place of the real one when the program is linked.
- * A sorted array and a lock; what is synced counts for nothing, the index ends with its last user.
+ * An index in memory with the interface of worker/block/disk/block_index.h, for tests under the thread sanitizer, which
+ * RocksDB is not built for. Included by one file of a test program, it takes the place of the real one when the program
+ * is linked. A sorted array and a lock; what is synced counts for nothing, the index ends with its last user.
  */
 #pragma once
 
@@ -89,8 +89,8 @@ int block_index_repair(const char *path)
     return -EIO;
 }
 
-/* What happens between the moment somebody decides to look for a row and the look; between a look for a row that is not there
- * and what the asker makes of that. Each called once. */
+/* What happens between the moment somebody decides to look for a row and the look; between a look for a row that is not
+ * there and what the asker makes of that. Each called once. */
 static void (*fake_index_asked)(const struct block_row_key *key);
 static void (*fake_index_missed)(const struct block_row_key *key);
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Crash tests of the block store: a random workload and its oracle, in shared memory so that it outlives the process that is
- * killed. Each page of a written inode carries a stamp; a page must read as its last acknowledged stamp, or as that of an
- * operation that was under way or failed. Written data must be there until its clean was asked for; clean data may be
- * absent, never wrong. SEED=n: another run; BLOCK_ROUNDS=n: a longer one (0: trouble at every single call).
+ * Crash tests of the block store: a random workload and its oracle, in shared memory so that it outlives the process
+ * that is killed. Each page of a written inode carries a stamp; a page must read as its last acknowledged stamp, or as
+ * that of an operation that was under way or failed. Written data must be there until its clean was asked for; clean
+ * data may be absent, never wrong. SEED=n: another run; BLOCK_ROUNDS=n: a longer one (0: trouble at every single call).
  * On RocksDB: not for the thread sanitizer.
  */
 #include "tests/unit/block/block_test.h"
@@ -78,8 +78,8 @@ static int look(struct block_store *s, int i, struct block_presence *ret)
     return r == -ENODATA ? 0 : r;
 }
 
-/* Ask for a new grant: a new version, perhaps cut to a shorter length. It is as long as the master knows it to be: what a write
- * that was killed left behind that goes; were anything of that not there, it would be torn. */
+/* Ask for a new grant: a new version, perhaps cut to a shorter length. It is as long as the master knows it to be: what
+ * a write that was killed left behind that goes; were anything of that not there, it would be torn. */
 static int begin(struct world *w, struct block_store *s, int i)
 {
     struct world_inode *n = &w->inode[i];
@@ -449,7 +449,8 @@ TEST_TIMEOUT(block_world_survives_kills_at_random_times, 120)
         kill_and_check(w, w->operations + 5, prng_below(&random, 150000));
 }
 
-/* A child begins to write `count` pages behind the end of an inode, and is killed when `done` bytes of them are in the file. */
+/* A child begins to write `count` pages behind the end of an inode, and is killed when `done` bytes of them are in the
+ * file. */
 static void write_some_and_die(struct world *w, int i, uint32_t count, uint32_t done)
 {
     struct world_inode *n = &w->inode[i];

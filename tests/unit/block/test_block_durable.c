@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a power cut leaves of written blocks: what was synced, and -CV_DATA_DAMAGED for what was acknowledged behind it. A
- * child works and dies; the file loses what it had not synced, and the next start sees another boot id.
+ * What a power cut leaves of written blocks: what was synced, and -CV_DATA_DAMAGED for what was acknowledged behind it.
+ * A child works and dies; the file loses what it had not synced, and the next start sees another boot id.
  * On RocksDB: not for the thread sanitizer.
  */
 #include <pthread.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Which errors of the host take a store out of service: each system call with each errno of its manual page, real limits of the file
- * system and the process, and missing folders. On RocksDB: not for the thread sanitizer.
+ * Which errors of the host take a store out of service: each system call with each errno of its manual page, real
+ * limits of the file system and the process, and missing folders. On RocksDB: not for the thread sanitizer.
  */
 #include "tests/unit/block/block_test.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Each sync of a short workload fails in turn, the kernel drops what no sync has covered, and the store starts again with its file
- * 'sync.failed'. On RocksDB: not for the thread sanitizer.
+ * Each sync of a short workload fails in turn, the kernel drops what no sync has covered, and the store starts again
+ * with its file 'sync.failed'. On RocksDB: not for the thread sanitizer.
  */
 #include "tests/unit/block/block_test.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One thread, so not for the thread sanitizer. */
 /*
- * Hits of the store on a trace, beside S3-FIFO (Yang et al., SOSP 2023) and LRU with the same room. The traces have ten times more
- * data than the cache. UNIT_VERBOSE=1 prints the counts.
+ * Hits of the store on a trace, beside S3-FIFO (Yang et al., SOSP 2023) and LRU with the same room. The traces have ten
+ * times more data than the cache. UNIT_VERBOSE=1 prints the counts.
  */
 #include "tests/unit/block/fake_index.h"
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* RocksDB inside, so not for the thread sanitizer. */
 /*
- * Random changes of one block, at sizes around each boundary of the store, held against a copy in memory. SEED=n runs other ones.
+ * Random changes of one block, at sizes around each boundary of the store, held against a copy in memory. SEED=n runs
+ * other ones.
  */
 #include "tests/unit/block/block_test.h"
 

@@ -302,7 +302,8 @@ static void sync_and_append(struct block_store *s)
     append(s);
 }
 
-/* As a worker of 0.5 leaves it. size: of the file; a copy to a file system with smaller files ends after the last page. */
+/* As a worker of 0.5 leaves it. size: of the file; a copy to a file system with smaller files ends after the last
+ * page. */
 static void pad(off_t size)
 {
     char path[PATH_MAX];

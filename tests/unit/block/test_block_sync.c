@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* RocksDB inside, so not for the thread sanitizer. */
 /*
- * Errors of writeback. The kernel tells of one once, to an fdatasync by a descriptor that was open when it happened; here the
- * hook stands for the kernel.
+ * Errors of writeback. The kernel tells of one once, to an fdatasync by a descriptor that was open when it happened;
+ * here the hook stands for the kernel.
  */
 #include <sys/resource.h>
 

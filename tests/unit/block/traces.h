@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Generates the traffic of a shared cache, and computes the hits that LRU and the optimum (Belady, 1966) have on it. All
- * objects have one size, and the cache holds TRACE_SLOTS of them. A small file is one object, a large file
+ * Generates the traffic of a shared cache, and computes the hits that LRU and the optimum (Belady, 1966) have on it.
+ * All objects have one size, and the cache holds TRACE_SLOTS of them. A small file is one object, a large file
  * TRACE_FILE_OBJECTS. The seed chooses the sizes, lengths and times of the activities, as well as the order of reads.
  */
 #pragma once

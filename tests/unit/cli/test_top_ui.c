@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cv top without a terminal: numbers, history, commands, and any key at any size. tests/system/cli/top-screens.bats has the screens. */
+/* cv top without a terminal: numbers, history, commands, and any key at any size. tests/system/cli/top-screens.bats has
+ * the screens. */
 #include "tests/unit/unit.h"
 
 #include <locale.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A small cluster in the process for tests of libcurvine's data path: a master that keeps files, layouts and grants, and
- * workers that keep blocks in sparse files, all over the real rpc. Blocks are 2 MiB (two chunks). What a worker does wrong
- * is asked for with trouble[type]: how many of the next requests of a message type end with error[type].
+ * A small cluster in the process for tests of libcurvine's data path: a master that keeps files, layouts and grants,
+ * and workers that keep blocks in sparse files, all over the real rpc. Blocks are 2 MiB (two chunks). What a worker
+ * does wrong is asked for with trouble[type]: how many of the next requests of a message type end with error[type].
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A client's tick sends gathered writes after 100 ms and commits after a second. Tests that count such messages stop it, with
- * loop_call(). Opening another file starts it again. */
+/* A client's tick sends gathered writes after 100 ms and commits after a second. Tests that count such messages stop
+ * it, with loop_call(). Opening another file starts it again. */
 #pragma once
 
 #include "client/core/client_files.h"

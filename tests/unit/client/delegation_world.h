@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Two mounts with own directories, their leader, and a witness: a second leader that executes each request when it is answered. The
- * test decides when messages and calls arrive. `broken` names the first rule that did not hold.
+ * Two mounts with own directories, their leader, and a witness: a second leader that executes each request when it is
+ * answered. The test decides when messages and calls arrive. `broken` names the first rule that did not hold.
  */
 #pragma once
 

@@ -516,7 +516,8 @@ TEST(the_entry_in_the_response_opens_a_file_without_a_handle)
     ck_assert_uint_eq(handle_of_open(false), 0);
 }
 
-/* The client has acknowledged the recall, so the leader would remove the file's data under a reader without a handle. */
+/* The client has acknowledged the recall, so the leader would remove the file's data under a reader without a
+ * handle. */
 TEST(an_open_that_a_recall_overtakes_gets_a_handle)
 {
     ck_assert_uint_ne(handle_of_open(true), 0);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which threads move the bytes, and how many pieces are under way. Each byte has one checksum, so the tests count and hold those. */
+/* Which threads move the bytes, and how many pieces are under way. Each byte has one checksum, so the tests count and
+ * hold those. */
 #define RIG_SHIFT 24
 
 #include <dlfcn.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A piece tells its worker what was acknowledged when it set out. A piece that is slow must not make the worker drop what came since. */
+/* A piece tells its worker what was acknowledged when it set out. A piece that is slow must not make the worker drop
+ * what came since. */
 static enum { SOUND, commit_covers_gap } mutant;
 #define SIZE_MUTANT(name) (mutant == (name))
 #include "mutated/client/write/client_size.c" // NOLINT(bugprone-suspicious-include)
@@ -181,7 +182,8 @@ static int answer_held(void *arg)
     return 0;
 }
 
-/* A new leader does not know our grant, and gives another epoch. The first contact under it cuts the block to what was acknowledged. */
+/* A new leader does not know our grant, and gives another epoch. The first contact under it cuts the block to what was
+ * acknowledged. */
 TEST(a_piece_that_is_acknowledged_after_a_new_epoch_has_truncated_it_goes_again)
 {
     struct write slow;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A worker of this host punches its replica after a reader has looked at the block's generation, and before it reads. */
+/* A worker of this host punches its replica after a reader has looked at the block's generation, and before it
+ * reads. */
 #include "tests/unit/client/client_data.h"
 
 #include "base/disk/page_cache.h"

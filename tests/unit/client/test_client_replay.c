@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A replay of provisional changes that the leader refuses as a whole. tests/system/mount/provisional.bats has those that it takes. */
+/* A replay of provisional changes that the leader refuses as a whole. tests/system/mount/provisional.bats has those
+ * that it takes. */
 #include "client/api/client_api.h"
 #include "tests/unit/client/client_data.h"
 
@@ -21,7 +22,8 @@ static int is_replaying(void *cv)
     return ((struct curvine *)cv)->provisional.replaying;
 }
 
-/* The leader has not counted the lost changes. Its next one is number 6 again, and must not pass for one that a majority has. */
+/* The leader has not counted the lost changes. Its next one is number 6 again, and must not pass for one that a
+ * majority has. */
 TEST(a_refused_replay_confirms_nothing)
 {
     rig_start(&rig, 1, 1, true);

@@ -155,7 +155,8 @@ TEST(inline_writes_survive_a_session_that_ends_during_a_repeated_open)
         end_session_during(MSG_open, results[i], 100);
 }
 
-/* The first file gets no handle under the next session. A second one opens by itself, and its close commits for both. */
+/* The first file gets no handle under the next session. A second one opens by itself, and its close commits for
+ * both. */
 static void commit_through_new_handle(bool stays_refused, size_t written, int expected)
 {
     struct curvine *cv;
@@ -262,7 +263,8 @@ static void submit(struct curvine *cv, struct flush *f, struct curvine_request q
     curvine_submit(cv, &f->q);
 }
 
-/* A master that is elected again serves the connection as soon as it has said that it leads. The client tells its handles later. */
+/* A master that is elected again serves the connection as soon as it has said that it leads. The client tells its
+ * handles later. */
 TEST(a_handle_that_arrives_while_the_leader_is_sought_commits_nothing_unchecked)
 {
     struct curvine *cv;

@@ -129,7 +129,8 @@ TEST(descriptors_are_given_back_with_the_session)
     end_file(cv, f);
 }
 
-/* No master is heard of for so long that it has ended the session: content is read by messages, which cannot be wrong. */
+/* No master is heard of for so long that it has ended the session: content is read by messages, which cannot be
+ * wrong. */
 TEST_TIMEOUT(a_session_that_may_be_over_reads_by_messages, 60)
 {
     rig_start(&rig, 1, 1, true);
@@ -153,7 +154,8 @@ TEST_TIMEOUT(a_session_that_may_be_over_reads_by_messages, 60)
     end_file(cv, f);
 }
 
-/* A power cut takes the end of a block. A reader on the worker's host opens the rest, and only then does the writer commit. */
+/* A power cut takes the end of a block. A reader on the worker's host opens the rest, and only then does the writer
+ * commit. */
 TEST(what_another_host_commits_later_is_read_only_after_the_worker_has_received_its_length)
 {
     static uint8_t bytes[300000], back[sizeof(bytes)];

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Own directories in a seeded simulation (delegation_world.h): random requests of two mounts and three users, with lost and doubled messages
- * and failovers. Every answer must be the witness's. This file compiles the real rules with their mutants, and each mutant must be
- * caught. OWN_SEEDS=n runs more seeds; OWN_TRACE=1 prints each request.
+ * Own directories in a seeded simulation (delegation_world.h): random requests of two mounts and three users, with lost
+ * and doubled messages and failovers. Every answer must be the witness's. This file compiles the real rules with their
+ * mutants, and each mutant must be caught. OWN_SEEDS=n runs more seeds; OWN_TRACE=1 prints each request.
  */
 static enum mutant {
     SOUND,

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The lease protocol on a simulated network and clock: the leader's real table and the clients' real views. Hosts look names up, change
- * them, are suspended and lose connections; leaders change; answers overtake each other. The rule: no view shows anything older than a
- * change whose answer has left. Each mutant breaks one duty of the code around table and view, and must be caught.
+ * The lease protocol on a simulated network and clock: the leader's real table and the clients' real views. Hosts look
+ * names up, change them, are suspended and lose connections; leaders change; answers overtake each other. The rule: no
+ * view shows anything older than a change whose answer has left. Each mutant breaks one duty of the code around table
+ * and view, and must be caught.
  */
 #include <errno.h>
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The channel and the handlers of cv-fuse, on a socket in place of /dev/fuse, over a library that does what the test says. */
+/* The channel and the handlers of cv-fuse, on a socket in place of /dev/fuse, over a library that does what the test
+ * says. */
 #pragma once
 
 #include "tests/unit/unit.h"

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A libcurvine that does what the test says, for tests of cv-fuse: the program defines the library's functions itself, so
- * that the linker takes none of the real ones. Requests wait until the test answers them, or are answered by fake.answer.
+ * A libcurvine that does what the test says, for tests of cv-fuse: the program defines the library's functions itself,
+ * so that the linker takes none of the real ones. Requests wait until the test answers them, or are answered by
+ * fake.answer.
  */
 #pragma once
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Look-ups answered from pages, and inodes known to have no extended attributes: what cv-fuse keeps to ask the master less. */
+/* Look-ups answered from pages, and inodes known to have no extended attributes: what cv-fuse keeps to ask the master
+ * less. */
 #include "tests/unit/unit.h"
 
 #include <stdio.h>

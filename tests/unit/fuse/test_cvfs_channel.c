@@ -130,7 +130,8 @@ TEST(stuck_writes_take_no_more_than_their_budget_and_hold_up_others_only_then)
     stop_rig();
 }
 
-/* Two threads read: the interrupt may be dispatched before the request that it is about. The kernel does not ask again. */
+/* Two threads read: the interrupt may be dispatched before the request that it is about. The kernel does not ask
+ * again. */
 TEST(an_interrupt_that_overtakes_its_request_ends_it)
 {
     start_rig();
@@ -209,7 +210,8 @@ static bool overtakes(pid_t pid)
     return first;
 }
 
-/* SIGKILL stays pending until the process is reaped. In its status, the groups come before the signals. Only root gets them. */
+/* SIGKILL stays pending until the process is reaped. In its status, the groups come before the signals. Only root gets
+ * them. */
 TEST(a_request_of_a_killed_process_with_many_groups_ends_at_once)
 {
     static gid_t groups[4000];

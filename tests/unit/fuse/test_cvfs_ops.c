@@ -302,8 +302,8 @@ TEST(pieces_whose_generation_has_changed_are_read_elsewhere)
     free(mapped);
 }
 
-/* To the kernel an answer that it cannot copy is one, and ends the request with EIO. So nothing is answered from a mapping: its
- * file may be cut, to nothing or within the page, before or while it is read. */
+/* To the kernel an answer that it cannot copy is one, and ends the request with EIO. So nothing is answered from a
+ * mapping: its file may be cut, to nothing or within the page, before or while it is read. */
 TEST(a_mapped_file_that_is_truncated_is_read_elsewhere)
 {
     static const off_t lengths[] = {100, 99, 0};
@@ -417,7 +417,8 @@ static bool tells_where(struct curvine_request *q)
     return true;
 }
 
-/* The kernel takes any file that is open for writing to bring pages of a mapping back: they belong where they are from. */
+/* The kernel takes any file that is open for writing to bring pages of a mapping back: they belong where they are
+ * from. */
 TEST(writes_go_to_the_end_when_their_caller_appends_and_pages_where_they_are_from)
 {
     static const struct {

@@ -5,8 +5,8 @@
 
 #include "tests/unit/unit.h"
 
-/* A port on loopback for a server that starts later. A socket stays bound to it until the test ends, so the kernel gives it to nobody
- * else. The server may listen there, since both have SO_REUSEADDR. */
+/* A port on loopback for a server that starts later. A socket stays bound to it until the test ends, so the kernel
+ * gives it to nobody else. The server may listen there, since both have SO_REUSEADDR. */
 static inline uint16_t reserved_port(void)
 {
     struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What the snapshots of a journal stand on (driver, link, peers, log), made of nothing: for tests and noise that drive
- * journal/snapshot/journal_snapshot*.c alone, without RocksDB. Include it once in a program; its functions take the place of the real
- * ones. Dialing always fails: connections are given with journal_snapshots_accept().
+ * journal/snapshot/journal_snapshot*.c alone, without RocksDB. Include it once in a program; its functions take the
+ * place of the real ones. Dialing always fails: connections are given with journal_snapshots_accept().
  */
 #pragma once
 

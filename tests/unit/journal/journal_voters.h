@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Voters in one process: drivers with logs of their own on one loop, which each test joins by a network of its own. What
- * they are asked goes over the loop.
+ * Voters in one process: drivers with logs of their own on one loop, which each test joins by a network of its own.
+ * What they are asked goes over the loop.
  */
 #pragma once
 
@@ -49,8 +49,9 @@ static bool is_writing(void)
     return false;
 }
 
-/* A pause of the common loop would look like a dead leader to all voters, and the loop even opens their logs. So only the loop moves
- * the clock. Answers also wait for the writers of the logs, so time nearly stands still while one of those has work. */
+/* A pause of the common loop would look like a dead leader to all voters, and the loop even opens their logs. So only
+ * the loop moves the clock. Answers also wait for the writers of the logs, so time nearly stands still while one of
+ * those has work. */
 static void move_clock(void)
 {
     if (moves_clock)

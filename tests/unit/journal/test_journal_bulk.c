@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The bulk channel: a receiver and a source of snapshots (journal/snapshot/journal_snapshot.h) on a loop of their own, and at the other
- * end of the socket a test that says what another journal says, and what none should. Without a database.
+ * The bulk channel: a receiver and a source of snapshots (journal/snapshot/journal_snapshot.h) on a loop of their own,
+ * and at the other end of the socket a test that says what another journal says, and what none should. Without a
+ * database.
  */
 #include <fcntl.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A master that stops gives its lease back, and its journal hands the lead over at once; one that only says that it cannot
- * lead may answer reads by the lease it was told, and the lead goes when that is over. Two true journals, connected over
- * loopback, with a master made of plain calls beside each. RocksDB: not for the thread sanitizer.
+ * A master that stops gives its lease back, and its journal hands the lead over at once; one that only says that it
+ * cannot lead may answer reads by the lease it was told, and the lead goes when that is over. Two true journals,
+ * connected over loopback, with a master made of plain calls beside each. RocksDB: not for the thread sanitizer.
  */
 #include "journal/journal.h"
 #include "tests/support/link_client.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The network between voters: three real drivers with logs of their own, on one loop, over TCP on loopback; and a client
- * that says what no journal says. RocksDB: not for the thread sanitizer.
+ * The network between voters: three real drivers with logs of their own, on one loop, over TCP on loopback; and a
+ * client that says what no journal says. RocksDB: not for the thread sanitizer.
  */
 #include "journal/peer/journal_peer_internal.h"
 #include "tests/unit/io/reserved_port.h"

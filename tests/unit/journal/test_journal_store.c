@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The log of the journal: formats, appending, truncation, compaction, crashes. RocksDB: not for the thread sanitizer. */
+/* The log of the journal: formats, appending, truncation, compaction, crashes. RocksDB: not for the thread
+ * sanitizer. */
 #include "tests/unit/journal/journal_log.h"
 
 #include <signal.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The log of the journal with a block that cannot be read: it is never taken for the end. RocksDB: not for the thread sanitizer. */
+/* The log of the journal with a block that cannot be read: it is never taken for the end. RocksDB: not for the thread
+ * sanitizer. */
 #include "tests/unit/journal/journal_log.h"
 
 #include <sys/resource.h>

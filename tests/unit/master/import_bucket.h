@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An S3 bucket for the simulation. It stands in for libcurl, so the real code signs, queues, retries and parses. Each key keeps
- * its history, by which answers are judged. The size of an object is its version.
+ * An S3 bucket for the simulation. It stands in for libcurl, so the real code signs, queues, retries and parses. Each
+ * key keeps its history, by which answers are judged. The size of an object is its version.
  */
 #pragma once
 

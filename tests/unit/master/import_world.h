@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The real namespace, import and S3 client around a simulated bucket. Only the apply thread, the network loop and the client's retries
- * are stand-ins. Each answer is judged by the invariants of docs/internals/listings.md.
+ * The real namespace, import and S3 client around a simulated bucket. Only the apply thread, the network loop and the
+ * client's retries are stand-ins. Each answer is judged by the invariants of docs/internals/listings.md.
  */
 #pragma once
 
@@ -46,7 +46,8 @@ enum act {
     REMOVE
 }; /* GLOB scans the names that differ from its key only in the last byte */
 
-/* A program makes one call by path after the other, as a mount does: a look-up of the directory, and then what it wants there. */
+/* A program makes one call by path after the other, as a mount does: a look-up of the directory, and then what it wants
+ * there. */
 struct program {
     struct meta_request q;
     struct master_import_wait wait;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names of a slow, large or absent bucket, in simulated time. SEED=n SEEDS=count choose the random runs. TRACE=1 prints the requests. */
+/* Names of a slow, large or absent bucket, in simulated time. SEED=n SEEDS=count choose the random runs. TRACE=1 prints
+ * the requests. */
 #include <inttypes.h>
 
 #include "tests/unit/amount.h"

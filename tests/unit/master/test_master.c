@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A whole master: real loops, sockets, apply thread and database, over a journal in memory (not for the thread sanitizer). */
+/* A whole master: real loops, sockets, apply thread and database, over a journal in memory (not for the thread
+ * sanitizer). */
 #include "tests/unit/amount.h"
 #include "tests/unit/master/master_test.h"
 

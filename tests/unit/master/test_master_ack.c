@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* When a mutation is answered, in each ack mode, and what becomes of what was answered early (not for the thread sanitizer). */
+/* When a mutation is answered, in each ack mode, and what becomes of what was answered early (not for the thread
+ * sanitizer). */
 #include "tests/unit/master/master_test.h"
 
 #include "conf/metrics.h"

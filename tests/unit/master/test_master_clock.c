@@ -145,7 +145,8 @@ static uint64_t restart(int64_t error_ns)
     return master_clock_report(&c, now).doubt_ns;
 }
 
-/* Each start has a clock that is right, behind or ahead. A leader whose clock has jumped forward may die before it stores that. */
+/* Each start has a clock that is right, behind or ahead. A leader whose clock has jumped forward may die before it
+ * stores that. */
 TEST(no_date_of_a_single_host_looks_old_after_any_four_restarts)
 {
     for (unsigned schedule = 0; schedule < 6 * 6 * 6 * 6; schedule++) {

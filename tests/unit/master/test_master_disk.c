@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A master whose disk is nearly full, or full: it hands over and comes back (not for the thread sanitizer). Those with a file
- * system of their own need to be root. */
+/* A master whose disk is nearly full, or full: it hands over and comes back (not for the thread sanitizer). Those with
+ * a file system of their own need to be root. */
 #include "tests/unit/master/master_test.h"
 
 #include <fcntl.h>
@@ -48,7 +48,8 @@ TEST(disk_that_has_space_is_reported_as_well)
 
 /* ---- a file system of its own ----------------------------------------------------------------------------------- */
 
-/* A cluster whose master has a tmpfs of 64 MiB; before any thread is there, which would see another one. False: not allowed to. */
+/* A cluster whose master has a tmpfs of 64 MiB; before any thread is there, which would see another one. False: not
+ * allowed to. */
 static bool small_disk(struct cluster *k)
 {
     char dir[100];
@@ -189,7 +190,8 @@ TEST(disk_full_at_the_start_is_waited_for)
 
 /* ---- damage ----------------------------------------------------------------------------------------------------- */
 
-/* Flip a byte of the name in each file of the database that has it: in the row, not in the index after it. Returns in how many. */
+/* Flip a byte of the name in each file of the database that has it: in the row, not in the index after it. Returns in
+ * how many. */
 static int damage(struct cluster *k, const char *name)
 {
     char command[400];

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names on their way from an under file system: the thread ufs with directories of this machine, and a sink of the test's. */
+/* Names on their way from an under file system: the thread ufs with directories of this machine, and a sink of the
+ * test's. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* RocksDB: not for the thread sanitizer. */
 /*
- * Ranges of rows that lie in several files of the metadata database, of which some are in the block cache and some are not:
- * what is read from memory only, and what is read from a damaged file, ends with an error, never as if there were no more.
- * RocksDB 7.7 to 8.5.0 does just that (facebook/rocksdb#11782) unless it is told to ignore range deletions.
+ * Ranges of rows that lie in several files of the metadata database, of which some are in the block cache and some are
+ * not:
+ * what is read from memory only, and what is read from a damaged file, ends with an error, never as if there were no
+ * more. RocksDB 7.7 to 8.5.0 does just that (facebook/rocksdb#11782) unless it is told to ignore range deletions.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -171,7 +172,8 @@ static void rig_make(struct rig *g)
     ck_assert_uint_ge(g->count, 4);
 }
 
-/* Read rows from k on until the end, an error or most rows (and stand at the next one); returns the error. What is read must be without a gap. */
+/* Read rows from k on until the end, an error or most rows (and stand at the next one); returns the error. What is read
+ * must be without a gap. */
 static int scan_from(struct rig *g, bool memory, uint64_t k, uint64_t most, uint64_t *ret_next)
 {
     struct master_iter *it cleanup(master_iter_free_p) = NULL;
@@ -229,8 +231,8 @@ TEST(range_in_memory_is_whole_when_all_of_it_is_there)
     master_store_free(g.store);
 }
 
-/* Some names were removed since, which is said by a newer file: what that cannot be asked must not be believed. The cache
- * holds a part of it all, another part each time. */
+/* Some names were removed since, which is said by a newer file: what that cannot be asked must not be believed. The
+ * cache holds a part of it all, another part each time. */
 TEST(memory_says_what_the_disk_says_or_that_it_does_not_know)
 {
     static struct rig g;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A master whose database has many files opens few before it answers, and the others later. RocksDB: not for the thread sanitizer. */
+/* A master whose database has many files opens few before it answers, and the others later. RocksDB: not for the thread
+ * sanitizer. */
 #include "tests/unit/master/master_test.h"
 
 #include <fcntl.h>

@@ -220,8 +220,10 @@ TEST(store_forgets_what_was_not_flushed_and_keeps_what_was)
     master_store_free(s);
 }
 
-/* A cache of nothing much, more rows than fit: try must say "ask the disk" for some, and never a wrong "there is none". */
-/* Keys that ascend make files that overlap nothing: RocksDB moves them down as they are, and never puts them together. */
+/* A cache of nothing much, more rows than fit: try must say "ask the disk" for some, and never a wrong "there is
+ * none". */
+/* Keys that ascend make files that overlap nothing: RocksDB moves them down as they are, and never puts them
+ * together. */
 TEST(store_puts_small_files_together)
 {
     struct master_store *s = fresh_store(in_tempdir("rows"));

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The world of writeback_world.h with programs that seal, and with the promises of docs/internals/ledger.md as checks. Between two
- * operations of a program, requests fail, land late and repeat, and workers and leaders die. The checks run after each of these events.
+ * The world of writeback_world.h with programs that seal, and with the promises of docs/internals/ledger.md as checks.
+ * Between two operations of a program, requests fail, land late and repeat, and workers and leaders die. The checks run
+ * after each of these events.
  */
 #pragma once
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A POSIX namespace as naive as it gets: arrays and linear searches. What the namespace core is compared with. Written from
- * the manual pages and Linux' order of checks, without a look at the core's own code paths: no rows, no layers, no batches.
+ * A POSIX namespace as naive as it gets: arrays and linear searches. What the namespace core is compared with. Written
+ * from the manual pages and Linux' order of checks, without a look at the core's own code paths: no rows, no layers, no
+ * batches.
  */
 #pragma once
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A master of one thread around the namespace core, for its tests: an in-memory base (sorted array), a log of payloads,
- * and the way a request takes through prepare, fetch and execute. Knobs make the way rough: eviction anywhere, a base that
- * never answers from memory.
+ * and the way a request takes through prepare, fetch and execute. Knobs make the way rough: eviction anywhere, a base
+ * that never answers from memory.
  */
 #pragma once
 
@@ -381,7 +381,8 @@ static void UNUSED rig_crash(struct rig *g, uint64_t keep)
     rig_commit(g);
 }
 
-/* Workers get their orders to truncate and to evict at any later time. So no order may cover the epoch of a later grant. */
+/* Workers get their orders to truncate and to evict at any later time. So no order may cover the epoch of a later
+ * grant. */
 static void rig_check_orders(const struct rig *g)
 {
     struct {

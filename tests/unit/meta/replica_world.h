@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The world of test_replica_sim.c: the real namespace, one file of tiny blocks, workers that are models of the block store, and what
- * each byte may be.
+ * The world of test_replica_sim.c: the real namespace, one file of tiny blocks, workers that are models of the block
+ * store, and what each byte may be.
  *
- * A power cut takes what was not synced. If that worker becomes the only replica, nobody has promised more than the last fsync:
+ * A power cut takes what was not synced. If that worker becomes the only replica, nobody has promised more than the
+ * last fsync:
  * the block is forfeit, and may give errors and older bytes from then on.
  */
 #pragma once

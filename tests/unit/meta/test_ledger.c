@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Jobs against the real ledger, in the seeded world of ledger_world.h. Each of the ledger's deliberate bugs must be caught.
+ * Jobs against the real ledger, in the seeded world of ledger_world.h. Each of the ledger's deliberate bugs must be
+ * caught.
  */
 #include "tests/unit/meta/ledger_lives.h"
 

@@ -17,7 +17,8 @@ static struct text bytes(const void *p, size_t n)
     return (struct text){p, (uint32_t)n};
 }
 
-/* A decoder takes exactly its own bytes: any cut and any trailing byte is refused, another version is too new or damaged. */
+/* A decoder takes exactly its own bytes: any cut and any trailing byte is refused, another version is too new or
+ * damaged. */
 static void exact(const uint8_t *row, uint32_t n, int (*decode)(struct text value), bool version_in_high_bits)
 {
     uint8_t *copy = malloc(n + 1);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Names of a store that changes behind the namespace: what is shown was true at most max_staleness ago, for as long as its
- * lease says. A model remembers what the store had when; a small daemon answers what the core asks, also late and out of order.
+ * Names of a store that changes behind the namespace: what is shown was true at most max_staleness ago, for as long as
+ * its lease says. A model remembers what the store had when; a small daemon answers what the core asks, also late and
+ * out of order.
  */
 #include "tests/unit/amount.h"
 #include "tests/unit/meta/meta_rig.h"

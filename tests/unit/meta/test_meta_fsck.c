@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What tests/system/health/fsck.bats cannot plant: a tree that differs from the rows, and repairs that come too late. */
+/* What tests/system/health/fsck.bats cannot plant: a tree that differs from the rows, and repairs that come too
+ * late. */
 #include "tests/unit/meta/meta_rig.h"
 
 #include <dirent.h>

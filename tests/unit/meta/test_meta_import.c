@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names of under file systems: what is not listed yet, taking names over, what happens to those that change or vanish. */
+/* Names of under file systems: what is not listed yet, taking names over, what happens to those that change or
+ * vanish. */
 #include "tests/unit/amount.h"
 #include "tests/unit/meta/meta_rig.h"
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* File locks at the leader: rounds, a new leader, the order of waiters, bounds. tests/system/posix has the rules of ranges. */
+/* File locks at the leader: rounds, a new leader, the order of waiters, bounds. tests/system/posix has the rules of
+ * ranges. */
 #include "tests/unit/meta/meta_rig.h"
 
 #include "base/bound.h"

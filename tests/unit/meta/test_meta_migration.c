@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A leader migrates a namespace from below level 13. tests/system/compat opens the clusters that old versions have stored. */
+/* A leader migrates a namespace from below level 13. tests/system/compat opens the clusters that old versions have
+ * stored. */
 #include "base/bound.h"
 #include "tests/unit/meta/writeback_acts.h"
 
@@ -28,7 +29,8 @@ static void restart(struct world *w)
     meta_allow_purge(w->rig.m);
 }
 
-/* Closed files wait in the queue of --rw as they did in the old one of mode fs. So the attachment only changes its mode. */
+/* Closed files wait in the queue of --rw as they did in the old one of mode fs. So the attachment only changes its
+ * mode. */
 static void make_old(struct world *w)
 {
     static const struct meta_op op = {.name = "old", .op_class = META_APPLIER, .run = put_old_rows};

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Random operations (meta_play.h) on the namespace core and on the naive model beside it. Meanwhile nodes are evicted
- * anywhere, batches are closed, committed, undone, written to the base; the process dies and starts again from base and log;
- * a follower applies what is committed. A failure prints its seed.
+ * anywhere, batches are closed, committed, undone, written to the base; the process dies and starts again from base and
+ * log; a follower applies what is committed. A failure prints its seed.
  */
 #include "tests/unit/amount.h"
 #include "tests/unit/meta/meta_play.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The orders that make a worker truncate, evict or delete written blocks. None may hit bytes that were written after it was decided.
- * Every short sequence of calls runs on a new file in mode fs. rig_check_orders() then reads the orders in the log, and the
- * answers to blocks_check are checked after each call.
+ * The orders that make a worker truncate, evict or delete written blocks. None may hit bytes that were written after it
+ * was decided. Every short sequence of calls runs on a new file in mode fs. rig_check_orders() then reads the orders in
+ * the log, and the answers to blocks_check are checked after each call.
  */
 #include "tests/unit/meta/writeback_world.h"
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ACLs, flags and files without a name: what the kernel checks before a mount is asked, so that tests/system/posix cannot show it. */
+/* ACLs, flags and files without a name: what the kernel checks before a mount is asked, so that tests/system/posix
+ * cannot show it. */
 #include "tests/unit/meta/meta_rig.h"
 
 #include <fcntl.h>
@@ -20,7 +21,8 @@ static uint32_t entry(uint32_t at, uint16_t tag, uint16_t rights, uint32_t id)
     return at + 8;
 }
 
-/* So many users from ADA on may write and execute, STAFF may execute, others may read. The mask takes executing away. */
+/* So many users from ADA on may write and execute, STAFF may execute, others may read. The mask takes executing
+ * away. */
 static struct text acl_of(uint32_t users)
 {
     uint32_t n = entry(4, OWNER, 7, 0);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Provisional changes at the leader: which ones it gives, and what a replay may do. tests/system/mount/provisional.bats has real clients. */
+/* Provisional changes at the leader: which ones it gives, and what a replay may do. tests/system/mount/provisional.bats
+ * has real clients. */
 #include <fcntl.h>
 
 #include "tests/unit/meta/meta_rig.h"

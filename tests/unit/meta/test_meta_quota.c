@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Quotas in the core: what counts, what is refused, and a seeded simulation of the walk among renames, undone batches and crashes. */
+/* Quotas in the core: what counts, what is refused, and a seeded simulation of the walk among renames, undone batches
+ * and crashes. */
 #include "tests/unit/amount.h"
 #include "tests/unit/meta/meta_rig.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The core as the daemon uses it: readers under a shared lock, an apply thread that takes it exclusively for a group, a thread
- * that writes deltas to the base beside them. The apply thread makes and removes names in pairs within one group: a listing
- * shows both of a pair or neither. For the thread sanitizer above all.
+ * The core as the daemon uses it: readers under a shared lock, an apply thread that takes it exclusively for a group, a
+ * thread that writes deltas to the base beside them. The apply thread makes and removes names in pairs within one
+ * group: a listing shows both of a pair or neither. For the thread sanitizer above all.
  */
 #include "tests/unit/meta/meta_rig.h"
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Replicas in a seeded simulation (replica_world.h): writers overwrite, append, sync, yield and die; readers follow each step;
- * requests get lost or come late;
- * workers go down, drain, lose their power or a block; the leader changes; and a copy runs through all of that. This file compiles the
- * leader's rules and the worker's copy with their mutants, and each mutant must be caught. REPLICA_SEEDS=n runs more seeds;
- * REPLICA_TRACE=seed prints the state after each step.
+ * Replicas in a seeded simulation (replica_world.h): writers overwrite, append, sync, yield and die; readers follow
+ * each step; requests get lost or come late;
+ * workers go down, drain, lose their power or a block; the leader changes; and a copy runs through all of that. This
+ * file compiles the leader's rules and the worker's copy with their mutants, and each mutant must be caught.
+ * REPLICA_SEEDS=n runs more seeds; REPLICA_TRACE=seed prints the state after each step.
  */
 static enum mutant {
     SOUND,
@@ -54,8 +54,8 @@ static enum mutant {
 
 #define STEPS 300
 #define SEEDS 400
-/* From here on, writers also change descriptors, ask ahead and outlive their session, and replicas shrink. That makes the races of a
- * copy too rare, so the lower seeds do without. */
+/* From here on, writers also change descriptors, ask ahead and outlive their session, and replicas shrink. That makes
+ * the races of a copy too rare, so the lower seeds do without. */
 #define WIDE_SEEDS 1000000
 
 /* ---- the writer, as client/write does it ---- */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Files take the names of directories, in stores that cannot have both. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on. */
+/* Files take the names of directories, in stores that cannot have both. WRITEBACK_SEEDS=n runs more seeds, from
+ * WRITEBACK_SEED on. */
 #define THINGS 640
 #define KEY    704
 #include "base/bound.h"

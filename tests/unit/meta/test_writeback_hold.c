@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Uploads beside writers (writeback_hold.c): stories, and a seeded simulation. Two clients change one file of two blocks. They write to the
- * workers' disks under their grants without telling the master, and the upload reads those disks block by block. Each mutant must be caught.
+ * Uploads beside writers (writeback_hold.c): stories, and a seeded simulation. Two clients change one file of two
+ * blocks. They write to the workers' disks under their grants without telling the master, and the upload reads those
+ * disks block by block. Each mutant must be caught.
  */
 static enum mutant {
     NONE,

@@ -54,7 +54,8 @@ static void end_task(struct world *w)
         task_advance(w, w->tasks);
 }
 
-/* Until a worker has the next task that writes the file. A replaced file in a closed generation sends its own record. */
+/* Until a worker has the next task that writes the file. A replaced file in a closed generation sends its own
+ * record. */
 static void expect_record(struct world *w, const char *record)
 {
     for (int n = 0; n < 400; n++) {

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A seeded job rotates its checkpoints faster than the line carries them. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on. */
+/* A seeded job rotates its checkpoints faster than the line carries them. WRITEBACK_SEEDS=n runs more seeds, from
+ * WRITEBACK_SEED on. */
 #include "base/bound.h"
 #include "tests/unit/amount.h"
 #include "tests/unit/meta/writeback_job.h"

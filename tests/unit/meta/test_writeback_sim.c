@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The write-back rules in a seeded simulation (writeback_world.h). This file compiles the real rules with their mutants, and each mutant
- * must be caught. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on.
+ * The write-back rules in a seeded simulation (writeback_world.h). This file compiles the real rules with their
+ * mutants, and each mutant must be caught. WRITEBACK_SEEDS=n runs more seeds, from WRITEBACK_SEED on.
  */
 #include "tests/unit/amount.h"
 #include "tests/unit/meta/writeback_mutants.h"

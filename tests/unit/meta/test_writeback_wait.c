@@ -91,7 +91,8 @@ TEST(an_fsync_of_a_removed_file_does_not_wait_for_the_one_that_has_its_name)
     ck_assert_str_eq(play(fsync_of_a_replaced_file, 1, ATTACHMENT_FS), "");
 }
 
-/* Each upload begins while the file is closed, and meets the next change. Returns whether the worker may go on with it. */
+/* Each upload begins while the file is closed, and meets the next change. Returns whether the worker may go on with
+ * it. */
 static bool upload_outlives_a_change(struct world *w, const char *name)
 {
     struct task *t = w->tasks;

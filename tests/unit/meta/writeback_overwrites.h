@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Overwrites as the SDKs make them: a draft without a name is published with PUBLISH_KEEPS. Its object must end with the lineage that
- * a write in place would have kept. WRITEBACK_IN_PLACE=1 writes in place instead, which tests that expectation.
+ * Overwrites as the SDKs make them: a draft without a name is published with PUBLISH_KEEPS. Its object must end with
+ * the lineage that a write in place would have kept. WRITEBACK_IN_PLACE=1 writes in place instead, which tests that
+ * expectation.
  */
 #pragma once
 

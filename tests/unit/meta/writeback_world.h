@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A simulated world around the real namespace core and its write-back: a bucket, workers that die, requests that arrive late, reports
- * that come twice, and a plain list of paths that says what users expect. A file has one or two blocks, and each block is a number.
+ * A simulated world around the real namespace core and its write-back: a bucket, workers that die, requests that arrive
+ * late, reports that come twice, and a plain list of paths that says what users expect. A file has one or two blocks,
+ * and each block is a number.
  */
 #pragma once
 
@@ -333,7 +334,8 @@ static struct thing *user_open(struct world *w, const char *key)
     return t;
 }
 
-/* Tasks here have their content from the start, so their worker lets any block go. In test_writeback_hold.c they read it. */
+/* Tasks here have their content from the start, so their worker lets any block go. In test_writeback_hold.c they read
+ * it. */
 static int user_gets_grant(struct world *w, const struct thing *t, uint32_t block)
 {
     const uint32_t flags = t->blocks[block] ? GRANT_IN_PLACE | GRANT_OVERWRITE : 0;
@@ -570,8 +572,9 @@ static const struct thing *object_at(struct world *w, const char *key)
 }
 
 /*
- * As in ufs_write.h, a write inherits from whatever is at the previous key: no driver compares its identity. A bucket prefers a base
- * that is one object, and fixes the headers when an upload begins. Segments have the lineage of the first one.
+ * As in ufs_write.h, a write inherits from whatever is at the previous key: no driver compares its identity. A bucket
+ * prefers a base that is one object, and fixes the headers when an upload begins. Segments have the lineage of the
+ * first one.
  */
 static void task_inherits(struct world *w, struct task *t)
 {

@@ -162,7 +162,8 @@ TEST(raft_one_broken_link_does_not_unseat_the_leader)
     cluster_stop(&c);
 }
 
-/* openraft had this: the node with the higher term cannot win, and the one that could win does not learn of the term. */
+/* openraft had this: the node with the higher term cannot win, and the one that could win does not learn of the
+ * term. */
 TEST(raft_prevote_does_not_deadlock_between_a_higher_term_and_a_longer_log)
 {
     cluster_start(&c, 3);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a look-up reads after a restart, in each daemon's database as that daemon opens it. RocksDB: not for the thread sanitizer. */
+/* What a look-up reads after a restart, in each daemon's database as that daemon opens it. RocksDB: not for the thread
+ * sanitizer. */
 #include "master/db/master_store.h"
 #include "tests/unit/journal/journal_log.h"
 #include "tests/unit/rocks/bytes_read.h"

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a look-up reads from a database whose filters are larger than its cache. RocksDB: not for the thread sanitizer. */
+/* What a look-up reads from a database whose filters are larger than its cache. RocksDB: not for the thread
+ * sanitizer. */
 #include "rocks/rocks_table.h"
 
 #include <errno.h>

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A server of a closed cluster on the loopback, its clients, and a relay between them that records and changes what passes. */
+/* A server of a closed cluster on the loopback, its clients, and a relay between them that records and changes what
+ * passes. */
 #include "tests/unit/unit.h"
 
 #include <fcntl.h>

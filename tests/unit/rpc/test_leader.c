@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finding the master that leads: three masters on one loop, of which none or one serves, is silent, refuses or is gone. */
+/* Finding the master that leads: three masters on one loop, of which none or one serves, is silent, refuses or is
+ * gone. */
 #include "tests/unit/unit.h"
 
 #include <errno.h>

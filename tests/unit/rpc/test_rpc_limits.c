@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What one client may take of a server: connections, turns, parked requests and unread answers. Clients are plain sockets. */
+/* What one client may take of a server: connections, turns, parked requests and unread answers. Clients are plain
+ * sockets. */
 #include <netinet/in.h>
 #include <sched.h>
 #include <semaphore.h>

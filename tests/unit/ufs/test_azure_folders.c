@@ -59,7 +59,8 @@ static void read_request(int fd, char *line, size_t size)
     snprintf(line, size, "%.*s;", (int)(strstr(head, " HTTP/") - head), head);
 }
 
-/* The store gets `param` during request number `at`. Returns the requests after number 0, which asks for the account. */
+/* The store gets `param` during request number `at`. Returns the requests after number 0, which asks for the
+ * account. */
 static const char *requests_of(enum ufs_write_kind kind, unsigned at, struct ufs_param param)
 {
     static char requests[1000];

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests whose bytes move on other loops. The test is the server: it takes each connection, and answers when it chooses. */
+/* Requests whose bytes move on other loops. The test is the server: it takes each connection, and answers when it
+ * chooses. */
 #include "tests/unit/unit.h"
 
 #include <arpa/inet.h>

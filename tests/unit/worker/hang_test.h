@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A disk that hangs: the next call of one kind does not return before hang_end(). The test then fails the volume, as a probe would. */
+/* A disk that hangs: the next call of one kind does not return before hang_end(). The test then fails the volume, as a
+ * probe would. */
 #pragma once
 
 #include <pthread.h>

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Who holds which file: both sides of block_open and block_release (client_holds.c, worker_open.c, worker_exports.c) on a real
- * block store, without network and threads. The model decides by a seed which message is taken next, whose work on a file thread
- * is done next, which answer arrives next; connections break, calls are given up, sessions end, workers start again, while
- * the store evicts, fills and writes. After each step what clients have open must be what they were told it is: never zeros.
- * In the end nobody holds anything, and nothing is charged for it.
+ * Who holds which file: both sides of block_open and block_release (client_holds.c, worker_open.c, worker_exports.c) on
+ * a real block store, without network and threads. The model decides by a seed which message is taken next, whose work
+ * on a file thread is done next, which answer arrives next; connections break, calls are given up, sessions end,
+ * workers start again, while the store evicts, fills and writes. After each step what clients have open must be what
+ * they were told it is: never zeros. In the end nobody holds anything, and nothing is charged for it.
  */
 #include "tests/unit/block/fake_index.h"
 
@@ -571,8 +571,8 @@ TEST_TIMEOUT(what_clients_have_open_stays_what_it_was, 60)
     finish();
 }
 
-/* The play is worth something: a worker that ends what it has when it comes to a release, as that of the first release did, soon
- * has clients reading zeros. */
+/* The play is worth something: a worker that ends what it has when it comes to a release, as that of the first release
+ * did, soon has clients reading zeros. */
 TEST_TIMEOUT(without_an_order_files_are_taken_from_their_readers, 60)
 {
     start(true);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a restarted worker knows of the descriptors that are out, when its home has changed, or the list is damaged or gone.
- * RocksDB inside, so not for the thread sanitizer.
+ * What a restarted worker knows of the descriptors that are out, when its home has changed, or the list is damaged or
+ * gone. RocksDB inside, so not for the thread sanitizer.
  */
 #include "tests/unit/worker/volumes_test.h"
 

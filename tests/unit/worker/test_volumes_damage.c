@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A flipped bit in each file of the first of two volumes, whatever its name. SEED=n: other bits. test_exports_restart.c and
- * tests/system/workers/scrub.bats have the files of the daemon. RocksDB inside, so not for the thread sanitizer.
+ * A flipped bit in each file of the first of two volumes, whatever its name. SEED=n: other bits. test_exports_restart.c
+ * and tests/system/workers/scrub.bats have the files of the daemon. RocksDB inside, so not for the thread sanitizer.
  */
 #include "tests/unit/worker/volumes_test.h"
 
@@ -118,7 +118,8 @@ static void flip(const char *name, struct prng *random)
     ck_assert_int_eq(pwrite(fd, &bytes[at], 1, at), 1);
 }
 
-/* As worker_block.c, which takes a written block that is not there for lost. Wrong bytes fail the test. Returns how many are lost. */
+/* As worker_block.c, which takes a written block that is not there for lost. Wrong bytes fail the test. Returns how
+ * many are lost. */
 static unsigned read_written(void)
 {
     unsigned lost = 0;

@@ -283,7 +283,8 @@ static void *retire(void *vol)
     return NULL;
 }
 
-/* No thread of the volumes runs. Returns the first one, empty and held; another thread waits for its users, to erase it. */
+/* No thread of the volumes runs. Returns the first one, empty and held; another thread waits for its users, to erase
+ * it. */
 static struct volume *hold_while_it_leaves(pthread_t *ret)
 {
     format_first(TWO);
@@ -457,7 +458,8 @@ static bool kill_move(const struct rec_block *b, int call)
     return status != 0;
 }
 
-/* With one volume away, the block is right or gives an error. What is written then is not lost when the other returns. */
+/* With one volume away, the block is right or gives an error. What is written then is not lost when the other
+ * returns. */
 static void kill_moves_and_lose(const char *away)
 {
     unsigned served = 0, refused = 0;

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The service thread is inside a call on a disk that hangs; the other volumes go on. RocksDB inside, so not for the thread sanitizer. */
+/* The service thread is inside a call on a disk that hangs; the other volumes go on. RocksDB inside, so not for the
+ * thread sanitizer. */
 #include "tests/unit/worker/volumes_test.h"
 
 #include <sys/statvfs.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What a failed volume has lost, with the smallest table of blocks, over restarts, and when it returns. No thread of the volumes runs,
- * so nothing is synced unless a test says so. RocksDB inside, so not for the thread sanitizer.
+ * What a failed volume has lost, with the smallest table of blocks, over restarts, and when it returns. No thread of
+ * the volumes runs, so nothing is synced unless a test says so. RocksDB inside, so not for the thread sanitizer.
  */
 #include "tests/unit/worker/volumes_test.h"
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The syncs of a move between volumes, which only a power cut would miss. RocksDB inside, so not for the thread sanitizer. */
+/* The syncs of a move between volumes, which only a power cut would miss. RocksDB inside, so not for the thread
+ * sanitizer. */
 #include "tests/unit/worker/volumes_test.h"
 
 #include <ctype.h>

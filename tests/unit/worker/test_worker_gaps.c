@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A volume fails between two writes to a block. What it has lost must not become a hole. No thread of the volumes runs, so nothing is
- * synced unless a test says so. RocksDB inside, so not for the thread sanitizer.
+ * A volume fails between two writes to a block. What it has lost must not become a hole. No thread of the volumes runs,
+ * so nothing is synced unless a test says so. RocksDB inside, so not for the thread sanitizer.
  */
 #include "tests/unit/worker/worker_test.h"
 
@@ -74,7 +74,8 @@ static bool has_returned(void)
 
 /* ---- a writer ---- */
 
-/* The first MiB is synced. The second is acknowledged, and lost. Returns the block as a write has named it that set out between them. */
+/* The first MiB is synced. The second is acknowledged, and lost. Returns the block as a write has named it that set out
+ * between them. */
 static struct rec_block lose_second_mib(void)
 {
     struct rec_block b = written_block(INODE, EPOCH, 0);

@@ -157,7 +157,8 @@ static void *rebase_in(void *volume)
     return NULL;
 }
 
-/* The clean-up after an upload runs again when it was given up, and the route of the block leads to the other volume then. */
+/* The clean-up after an upload runs again when it was given up, and the route of the block leads to the other volume
+ * then. */
 TEST(a_saved_block_is_rebased_beside_a_rebase_that_is_stuck)
 {
     pthread_t stuck;
@@ -457,8 +458,8 @@ TEST(a_source_pauses_for_a_slow_disk)
     end();
 }
 
-/* The request looks for its block, too, before the fetch has a slot. The count belongs to a loop, which a disk thread cannot
- * wait for while it holds a lock of the store. So this reads it unguarded. */
+/* The request looks for its block, too, before the fetch has a slot. The count belongs to a loop, which a disk thread
+ * cannot wait for while it holds a lock of the store. So this reads it unguarded. */
 static __attribute__((no_sanitize("thread"))) int hang_with_a_slot(enum block_io_op op)
 {
     return core->fill->queue.active ? hang_hook(op) : 0;
@@ -525,7 +526,8 @@ TEST(a_chunk_that_a_thread_could_not_write_is_not_served)
 
 static _Atomic bool holds_check, check_waits;
 
-/* In place of the C library's. A file:// store checks its file after the last byte, and the GET cannot be cancelled meanwhile. */
+/* In place of the C library's. A file:// store checks its file after the last byte, and the GET cannot be cancelled
+ * meanwhile. */
 int fstat(int fd, struct stat *ret)
 {
     int r = fstatat(fd, "", ret, AT_EMPTY_PATH);
@@ -675,7 +677,8 @@ TEST(the_stop_waits_for_a_thread_that_still_writes)
     end();
 }
 
-/* The limit that docs/operating/disks.md states. No disk could take over, so the master has to hear that the worker is down. */
+/* The limit that docs/operating/disks.md states. No disk could take over, so the master has to hear that the worker is
+ * down. */
 TEST(a_write_of_fetched_data_that_hangs_on_the_last_disk_is_named_and_stops_no_read_of_cached_data)
 {
     struct pending stuck;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The worker daemon and clients on its host: descriptors, who holds them; what is listed, dropped, removed. RocksDB inside,
- * so not for the thread sanitizer.
+ * The worker daemon and clients on its host: descriptors, who holds them; what is listed, dropped, removed. RocksDB
+ * inside, so not for the thread sanitizer.
  */
 #include "tests/unit/worker/worker_test.h"
 
@@ -52,7 +52,8 @@ TEST(worker_gives_descriptors_to_local_clients)
     rig_end(&g);
 }
 
-/* A power cut leaves a block shorter than the master says. Its client may have the file's descriptor from another block. */
+/* A power cut leaves a block shorter than the master says. Its client may have the file's descriptor from another
+ * block. */
 TEST(worker_does_not_call_the_lost_end_of_a_block_readable)
 {
     struct rig g;
@@ -99,8 +100,8 @@ TEST(worker_gives_descriptors_of_segments)
     rig_end(&g);
 }
 
-/* Bytes of a removed file stay charged until the session closed its descriptor, or ended; a lost connection and a restart
- * of the worker are neither. */
+/* Bytes of a removed file stay charged until the session closed its descriptor, or ended; a lost connection and a
+ * restart of the worker are neither. */
 TEST_TIMEOUT(worker_charges_removed_files_until_their_sessions_are_over, 60)
 {
     struct rig g;

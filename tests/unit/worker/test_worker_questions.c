@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * An owner asks its peers what they have of a block, and reads that. If those questions fetched or waited for a fetch, two workers
- * whose maps differ would wait for each other. RocksDB inside, so not for the thread sanitizer.
+ * An owner asks its peers what they have of a block, and reads that. If those questions fetched or waited for a fetch,
+ * two workers whose maps differ would wait for each other. RocksDB inside, so not for the thread sanitizer.
  */
 #include "tests/unit/worker/worker_test.h"
 

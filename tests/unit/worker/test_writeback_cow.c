@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The shadow of an upload, on a fake library whose requests end in any order. A writer changes each block as soon as it may. */
+/* The shadow of an upload, on a fake library whose requests end in any order. A writer changes each block as soon as it
+ * may. */
 static enum mutant { NONE, trusts_live_read, copied_too_soon } mutant;
 #define SHADOW_MUTANT(name)     (mutant == (name))
 #define CHUNK_BYTES             24u

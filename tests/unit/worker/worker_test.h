@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * For the tests of the worker daemon: a whole worker in this process, a master that is a few answers, an under file system
- * that is a directory, and clients that wait for their answers.
+ * For the tests of the worker daemon: a whole worker in this process, a master that is a few answers, an under file
+ * system that is a directory, and clients that wait for their answers.
  */
 #pragma once
 

@@ -2,9 +2,10 @@
 /*
  * Reserves space in a block store, and evicts cached data for it.
  *
- * Writes and fills evict in the order of their arrival. A write waits up to 5 s for clean data that is being read or fetched, and fails at
- * once if only written or pinned data is left. Two kinds of data go last: the unchanged chunks of a written block, and files that local
- * clients have open. Such a file is unlinked as a whole, and counts until they close it.
+ * Writes and fills evict in the order of their arrival. A write waits up to 5 s for clean data that is being read or
+ * fetched, and fails at once if only written or pinned data is left. Two kinds of data go last: the unchanged chunks of
+ * a written block, and files that local clients have open. Such a file is unlinked as a whole, and counts until they
+ * close it.
  */
 #include "worker/block/space/block_reserve.h"
 

@@ -9,8 +9,9 @@
  * claims the file and its blocks, adds to the batch, and hides the blocks' data in memory. After the commit,
  * block_retire_finish() unlinks the file. If the commit has failed, which also fails the store, block_retire_abort()
  * releases the claims. All blocks must be clean, unpinned, and not being filled or written. Unless the file is
- * exported, nobody may read them. With only_victims the policy's plan must evict them. `held` is a block that the caller has claimed,
- * or NULL. BLOCKING. Errors, which change nothing: -CV_BUSY a block does not qualify; -ENOENT the file is gone. */
+ * exported, nobody may read them. With only_victims the policy's plan must evict them. `held` is a block that the
+ * caller has claimed, or NULL. BLOCKING. Errors, which change nothing: -CV_BUSY a block does not qualify; -ENOENT the
+ * file is gone. */
 struct block_retire {
     struct block_file *file;
     struct block *held;

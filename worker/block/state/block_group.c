@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Brings many new files to the disk with one syncfs. An fdatasync for each would flush the disk's cache each time, and write the
- * blocks of inodes and folders over and over.
+ * Brings many new files to the disk with one syncfs. An fdatasync for each would flush the disk's cache each time, and
+ * write the blocks of inodes and folders over and over.
  *
  * syncfs also writes what other programs have on this file system, so a small number of files is synced one by one. It
  * cannot say which file failed, and it reports a failure only once. So after its first error every file gets its own

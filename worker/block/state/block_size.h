@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Notices a backing file that somebody else has truncated. The store knows the least size of each written file from the rows of its
- * blocks. It checks the size before each write, because the write would turn the lost part into a hole.
+ * Notices a backing file that somebody else has truncated. The store knows the least size of each written file from the
+ * rows of its blocks. It checks the size before each write, because the write would turn the lost part into a hole.
  *
  * It misses a truncation between that check and the write. docs/internals/fault-model.md puts that outside the fault
  * model. Functions that do I/O are BLOCKING, and run without the lock.

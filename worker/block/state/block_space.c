@@ -7,8 +7,8 @@
  * When an eviction was not enough for a writer, because others were faster, nothing clean takes the space that the
  * writer waits for; a fill that is refused is served without being cached.
  *
- * Clean data also gives way to whoever else fills the file system (options.reserve_bytes). Written data does not, except
- * for a reserve in percent: a kubelet evicts pods from a disk that is nearly full.
+ * Clean data also gives way to whoever else fills the file system (options.reserve_bytes). Written data does not,
+ * except for a reserve in percent: a kubelet evicts pods from a disk that is nearly full.
  */
 #include "worker/block/state/block_space.h"
 

@@ -8,8 +8,9 @@
  *                                      block_copy_finish(), block_copy_free()
  *                                      block_copy_sync()           once for many copies
  *
- * A written block appears in the target whole or not at all, whenever the process or the host dies. Until it is finished the target
- * holds an empty block of version 0. Holes stay holes. All functions are BLOCKING; one thread at a time for each copy.
+ * A written block appears in the target whole or not at all, whenever the process or the host dies. Until it is
+ * finished the target holds an empty block of version 0. Holes stay holes. All functions are BLOCKING; one thread at a
+ * time for each copy.
  */
 #pragma once
 
@@ -35,12 +36,13 @@ static inline bool block_copy_is_written(const struct block_copy_plan *p)
  * written; -CV_DATA_DAMAGED written bytes of it are lost. */
 int block_copy_describe(struct block_store *s, uint64_t inode, uint32_t index, struct block_copy_plan *ret);
 
-/* Read and verify one chunk of the plan; p has BLOCK_CHUNK_BYTES. It does not count as a use. Returns its length. Errors: as
- * block_read(). */
+/* Read and verify one chunk of the plan; p has BLOCK_CHUNK_BYTES. It does not count as a use. Returns its length.
+ * Errors: as block_read(). */
 int block_copy_read(struct block_store *s, const struct block_copy_plan *plan, uint32_t chunk, void *p);
 
 /* Reserve the space, evicting if need be. Clean data that the target has of the block is dropped.
- * Errors: -EEXIST it has written data of the block; -CV_STALE_EPOCH it has seen a higher epoch; -CV_BUSY; -CV_NO_SPACE; -EINVAL. */
+ * Errors: -EEXIST it has written data of the block; -CV_STALE_EPOCH it has seen a higher epoch; -CV_BUSY; -CV_NO_SPACE;
+ * -EINVAL. */
 int block_copy_begin(struct block_store *s, const struct block_copy_plan *plan, struct block_copy **ret);
 
 /* Write bytes of the copy, with the rules of block_fill_write(). */

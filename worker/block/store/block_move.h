@@ -38,7 +38,8 @@ struct block_moving {
 };
 int block_move_list(struct block_store *s, struct block_cursor *cursor, struct block_moving *out, int max);
 
-/* Drop the copy, written or pinned too, and its role. Errors: -CV_BUSY it is in use, or its file is exported and not even_exported. */
+/* Drop the copy, written or pinned too, and its role. Errors: -CV_BUSY it is in use, or its file is exported and not
+ * even_exported. */
 int block_move_drop(struct block_store *s, uint64_t inode, uint32_t index, bool even_exported);
 
 /* Visit the written blocks that are in memory. Returns whether these include all that are not synced or not

@@ -29,7 +29,8 @@ struct block_change {
     struct block_file *file; /* NULL: unchanged; else a claimed file, whose row is written too */
     int64_t delta;           /* how much the block's accounted space changes; valid once `reserved` is set */
     bool reserved;
-    /* Opened chunks whose content is absent or damaged. They get their bytes of this write before a reader can see them. */
+    /* Opened chunks whose content is absent or damaged. They get their bytes of this write before a reader can see
+     * them. */
     uint64_t replaced;
     const uint8_t *data;
     uint32_t data_offset, data_end;

@@ -108,7 +108,8 @@ static int sync_file(struct block_store *s, struct block_file *f)
     return r;
 }
 
-/* Have the kernel write all files at once. The first fdatasync then commits the file system's journal for all of them. */
+/* Have the kernel write all files at once. The first fdatasync then commits the file system's journal for all of
+ * them. */
 static void begin_writing(struct block_store *s, struct list *files)
 {
     struct list begun = LIST_INIT(begun);

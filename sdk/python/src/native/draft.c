@@ -34,7 +34,8 @@ static void publish_draft(int status, void *arg)
     (void)curvine_file_close(file);
 }
 
-/* Runs a PUBLISH if the process ends with status 0, after set_complete(True). The request and `owner` are never freed, so no destructor closes the file. */
+/* Runs a PUBLISH if the process ends with status 0, after set_complete(True). The request and `owner` are never freed,
+ * so no destructor closes the file. */
 PyObject *request_run_at_exit(PyObject *self, PyObject *owner)
 {
     static atomic_flag has_last = ATOMIC_FLAG_INIT;

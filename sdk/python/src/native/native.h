@@ -2,10 +2,11 @@
 /*
  * curvine._native: libcurvine's handles, files, requests and queues as Python objects.
  *
- * Every request ends in a completion queue, so no thread of the library needs the interpreter lock, and a signal can end a wait.
- * Reads of what is at hand on this host need no request.
- * References keep memory in place: a request in flight holds itself, its buffer, its queue and its file; a file holds its handle.
- * A request and a queue belong to one thread at a time. What threads share is changed between LOCK() and UNLOCK().
+ * Every request ends in a completion queue, so no thread of the library needs the interpreter lock, and a signal can
+ * end a wait. Reads of what is at hand on this host need no request.
+ * References keep memory in place: a request in flight holds itself, its buffer, its queue and its file; a file holds
+ * its handle. A request and a queue belong to one thread at a time. What threads share is changed between LOCK() and
+ * UNLOCK().
  *
  * Each file calls those below it:
  *

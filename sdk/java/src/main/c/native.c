@@ -2,8 +2,8 @@
 /*
  * The methods of io.curvine.Native. They return the codes of libcurvine, and Java makes exceptions of them.
  *
- * Texts are arrays of UTF-8, because JNI's own strings encode some characters differently. Paths and names end in a zero.
- * No array is pinned: a call may wait for the cluster, and the garbage collector would wait with it.
+ * Texts are arrays of UTF-8, because JNI's own strings encode some characters differently. Paths and names end in a
+ * zero. No array is pinned: a call may wait for the cluster, and the garbage collector would wait with it.
  */
 #include <curvine_urls.h>
 #include <errno.h>
