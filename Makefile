@@ -215,13 +215,13 @@ $(O)/tools/cv-%: $(O)/obj/tests/support/tools/cv_%.o $(libs)
 benches := $(patsubst tests/bench/%.c,$(O)/bench/%,$(wildcard tests/bench/bench_*.c))
 # Scripts that start whole clusters: one machine's names, three masters, a bucket beside another client.
 figures := $(wildcard tests/bench/figures-*)
-chosen_benches := $(if $(T),$(filter %/bench_$(T) %/figures-$(T) tests/bench/figures-$(T)-%,$(benches) $(figures)),$(benches) $(figures))
+chosen_benches := $(if $(T),$(filter %/bench_$(T) %/figures-$(T),$(benches) $(figures)),$(benches) $(figures))
 .PHONY: bench bench-build bench-page
 bench: $(if $(chosen_benches),all tools $(benches)) ## measure the parts, then whole clusters (T=meta, T=bucket: one; REFUSE=io_uring_setup,cachestat: also without these calls), each by itself; says the method
 	$(if $(chosen_benches),,$(error no benchmark $(T); there are $(sort $(benches:$(O)/bench/bench_%=%) $(figures:tests/bench/figures-%=%))))
 	@set -e; for b in $(chosen_benches); do echo "== $$b"; \
 	    $(if $(REFUSE),tests/bench/beside-refused $(REFUSE) $(or $(TURNS),1)) $$b; done
-bench-page: ## measure the tables of docs/reference/benchmarks.md that are not of this version; as root (T="mount keys": these in any case; LIST=1)
+bench-page: $(if $(LIST),,all tools $(benches)) ## measure the manual's tables that are not of this version; as root (T="mount keys": these in any case; LIST=1)
 	@$(if $(LIST),,packaging/deps.sh bench &&) tests/bench/update-page $(if $(LIST),--list,--run) $(T)
 bench-build: $(benches) ## the benchmark programs, into build/bench
 $(O)/bench/%: $(O)/obj/tests/bench/%.o $(libs)

@@ -386,6 +386,7 @@ lint-scripts:
 lint-docs: $(O)/bin/cv $(O)/bin/cv-journal $(O)/bin/cv-master
 	@tests/lint/check-links
 	@tests/lint/check-size
+	@tests/bench/update-page --check
 	@tests/lint/check-commands $(O)/bin
 
 lint-ansible:

@@ -12,9 +12,7 @@ TITLES = {"curvine": "Curvine", "juicefs": "JuiceFS", "moosefs": "MooseFS", "hol
           "empty": "empty cache", "load": "`cv load`",
           "disk": "the disk", "beside": "with a local worker", "async": "minimal, not blocking", "mountpoint": "Mountpoint",
           "tcp": "bare TCP copy", "daemon": "without passthrough", "s3": "S3 directly", "other": "last release"}
-CUT_OFF = "†"  # marks the rate of a load that was stopped early, which is compared with nothing
 T = TypeVar("T")
-Figure = TypeVar("Figure", float, tuple[float, str])
 
 
 def rotated(systems: Sequence[T], number: int) -> list[T]:
@@ -27,7 +25,7 @@ def turns(systems: Sequence[T], rounds: int = ROUNDS) -> Iterator[T]:
         yield from rotated(systems, number)
 
 
-def median(rounds: Sequence[Figure]) -> Figure:
+def median(rounds: Sequence[float]) -> float:
     """Of an even number, the lower of the middle two. So it is always a figure that was measured."""
     return sorted(rounds)[(len(rounds) - 1) // 2]
 
@@ -44,35 +42,34 @@ class Table:
 
     def __init__(self, title: str, *beside: str, ours: str = "curvine") -> None:
         self.title, self.ours, self.beside = title, ours, (*beside, "other")
-        self.cells: dict[tuple[str, str], list[tuple[float, str]]] = {}
+        self.cells: dict[tuple[str, str], list[float]] = {}
+        self.unfinished: set[tuple[str, str]] = set()
         self.load, self.used_s, self.stolen_s = os.getloadavg()[0], machine_cpu_s(), stolen_s()
 
-    def note(self, row: str, column: object, value: float | str, mark: str = "") -> None:
-        self.cells.setdefault((row, str(column)), []).append((float(value), mark))
+    def note(self, row: str, column: object, value: float | str) -> None:
+        self.cells.setdefault((row, str(column)), []).append(float(value))
         if os.environ.get("V"):
-            print(f"{row}: {column}: {rounded(float(value))}{mark}", file=sys.stderr)
+            print(f"{row}: {column}: {rounded(float(value))}", file=sys.stderr)
 
-    def median(self, row: str, column: str) -> tuple[float, str]:
-        return median(self.cells[row, column])
+    def omit(self, row: str, column: object) -> None:
+        """A round was stopped early. The cell stays empty, since the other rounds are only its faster ones."""
+        self.unfinished.add((row, str(column)))
+        print(f"{row}: {column} did not finish, and gets no figure", file=sys.stderr)
+
+    def median(self, row: str, column: str) -> float | None:
+        return median(self.cells[row, column]) if (row, column) in self.cells.keys() - self.unfinished else None
 
     def cell(self, row: str, column: str) -> str:
-        if (row, column) not in self.cells:
-            return ""
-        value, mark = self.median(row, column)
-        return "cut off" if mark == CUT_OFF and column != self.ours else rounded(value) + mark
+        return "" if (value := self.median(row, column)) is None else rounded(value)
 
     def ratio(self, row: str, column: str) -> str:
-        if not {(row, self.ours), (row, column)} <= self.cells.keys() or not self.median(row, column)[0]:
-            return ""
-        if CUT_OFF in (self.median(row, self.ours)[1], self.median(row, column)[1]):
-            return ""
-        return f"{self.median(row, self.ours)[0] / self.median(row, column)[0]:.2f}"
+        ours, theirs = self.median(row, self.ours), self.median(row, column)
+        return f"{ours / theirs:.2f}" if ours is not None and theirs else ""
 
-    def machine(self) -> str:
+    def steal_percent(self) -> float:
         """A virtual machine can be idle and still lose half its speed to its neighbours."""
         used, stolen = machine_cpu_s() - self.used_s, stolen_s() - self.stolen_s
-        steal = f", {100 * stolen / (used + stolen):.0f} % steal time" if stolen > max(1, used / 20) else ""
-        return f"{os.cpu_count()} cores, Linux {'.'.join(platform.release().split('.')[:2])}{steal}"
+        return 100 * stolen / (used + stolen) if stolen > 1 else 0
 
     def __enter__(self) -> "Table":
         return self
@@ -84,7 +81,8 @@ class Table:
         beside = [column for column in self.beside if column in columns]
         head = [self.title, *(TITLES.get(c, c) for c in columns), *(f"÷ {TITLES.get(c, c)}" for c in beside)]
         rounds = median([len(cell) for cell in self.cells.values()])  # a few cells are measured twice in a round, or only once
-        print(f"\nrounds: {rounds}; load before: {self.load:.1f}; {self.machine()}")
+        machine = f"{os.cpu_count()} cores, Linux {'.'.join(platform.release().split('.')[:2])}"
+        print(f"\nrounds: {rounds}; load before: {self.load:.1f}; steal time: {self.steal_percent():.0f} %; {machine}")
         print("\n|", " | ".join(head), "|\n" + "|---" * len(head) + "|")
         for row in dict.fromkeys(row for row, _ in self.cells):
             print("|", " | ".join([row, *(self.cell(row, c) for c in columns), *(self.ratio(row, c) for c in beside)]), "|", flush=True)
