@@ -14,7 +14,7 @@
 #include "client/session/client_resume.h"
 #include "fuse/daemon/cvfs_daemon.h"
 #include "fuse/directory/cvfs_dir.h"
-#include "fuse/ops/cvfs_copy.h"
+#include "fuse/cvfs_mapped.h"
 
 #define LET_GO_MS       1000 /* the wait for the kernel's last requests after unmounting */
 #define LAST_CHANGES_MS 5000 /* the wait for the last changes to be committed; then cvfs_finish.h takes over */
@@ -105,7 +105,7 @@ static uint32_t shown_ms(const struct cvfs_options *o)
 static int start_parts(struct cvfs *fs)
 {
     bool claims = cvfs_option_delegations(fs->options);
-    int r = cvfs_copy_start();
+    int r = cvfs_mapped_start();
     cvfs_closes_start(fs);
     fs->state->has_log |= claims;
     fs->state->shown_ms = max(fs->state->shown_ms, shown_ms(fs->options));

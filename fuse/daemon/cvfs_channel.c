@@ -109,7 +109,7 @@ static void *thread_main(void *arg)
     t->id = gettid();
     sigemptyset(&set);
     sigaddset(&set, KICK);
-    sigaddset(&set, SIGBUS); /* cvfs_copy.h handles SIGBUS */
+    sigaddset(&set, SIGBUS); /* cvfs_mapped.h handles SIGBUS */
     pthread_sigmask(SIG_UNBLOCK, &set, NULL);
     while (!atomic_load(&t->fs->channel.stopping) && serve(t))
         ;
