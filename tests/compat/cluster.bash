@@ -1,4 +1,4 @@
-# A cluster of one host in the current directory, with nothing in its data that names the place: what tests/compat/make-0.1 stores
+# A cluster of one host in the current directory, with nothing in its data that names the place: what tests/compat/makers/make-0.1 stores
 # and tests/system/compat/formats.bats opens again. The programs are those in PATH.
 #
 #   config          write curvine.yaml: directories journal, master, worker, run; ports from free_port

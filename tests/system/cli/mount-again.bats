@@ -114,7 +114,7 @@ END
     run ! touch m/new
     run -1 c mount :/s m -o noexec
     has "is busy"
-    sed "s|CLUSTER|$PWD/c|; s|POINT|$PWD/gone|" "$CV_ROOT/tests/compat/launch-1.txt" | tr '\n' '\0' >c/mounts/stored.mount
+    sed "s|CLUSTER|$PWD/c|; s|POINT|$PWD/gone|" "$CV_ROOT/tests/compat/stored/launch-1.txt" | tr '\n' '\0' >c/mounts/stored.mount
     cv local up --dir c --mounts 3>&- # the same
     [ "$(cat gone/f)" = content ]
     echo rubbish >c/mounts/stored.mount

@@ -1,11 +1,11 @@
 #!/usr/bin/env bats
-# Drills, and attachments that change between read-only and writable. tests/compat/make-drill made the stored cluster.
+# Drills, and attachments that change between read-only and writable. tests/compat/makers/make-drill made the stored cluster.
 # run-bats: 25 s, long, once
 load ../lib
 load ../../compat/cluster
 
 @test "the last drill is known, and an attachment that has become read-only can be writable again" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/drill.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/drill.tar.xz"
     config
     up
     until_ok 20 eval '{ c backup --status --json || true; } | jq -e .last_drill'
@@ -19,7 +19,7 @@ load ../../compat/cluster
 @test "the check of a drill accepts the rows of every stored cluster" {
     config
     checked=0
-    for stored in "$CV_ROOT"/tests/compat/*.tar.xz; do
+    for stored in "$CV_ROOT"/tests/compat/stored/*.tar.xz; do
         rm -rf master
         tar --no-same-owner -xf "$stored" master 2>/dev/null || continue
         echo "$stored"

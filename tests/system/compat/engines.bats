@@ -5,7 +5,7 @@ load ../lib
 load ../../compat/cluster
 
 @test "a stored commit is final, and stored scratch space goes on evicting" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/engines.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/engines.tar.xz"
     config
     up
     run -0 c fs ls -R :/m

@@ -1,5 +1,5 @@
 # run-bats: 45 s, once
-# What a release stored opens whole with the programs of today, is written on, and stays so: tests/compat/make-0.1 made it.
+# What a release stored opens whole with the programs of today, is written on, and stays so: tests/compat/makers/make-0.1 made it.
 load ../lib
 load ../../compat/cluster
 
@@ -11,7 +11,7 @@ setup() {
 
 # The stored cluster NAME, here, with these OPTIONS of the master.
 open_stored() {
-    stored=$CV_ROOT/tests/compat/$1
+    stored=$CV_ROOT/tests/compat/stored/$1
     tar --no-same-owner -xf "$stored.tar.xz"
     cp -r master/rows rows
     config

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What tests/compat/make-level8-gateway, make-old-xattrs, make-headers and make-local-sums stored opens with the programs of today.
+# What tests/compat/makers/make-level8-gateway, make-old-xattrs, make-headers and make-local-sums stored opens with the programs of today.
 # run-bats: 10 s, once
 load ../lib
 load ../../compat/cluster
@@ -7,7 +7,7 @@ load ../../compat/old-xattrs
 
 @test "records of objects and staged uploads of feature level 8 open, and the uploads can be completed" {
     needs_root "its files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level8-gateway.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level8-gateway.tar.xz"
     "$CV_TOOLS/cv-rows" master/rows $CLUSTER
     mv mirrored/cluster.key .
     config
@@ -20,7 +20,7 @@ load ../../compat/old-xattrs
 
 @test "a stored record with .local-sums gives the checksums of its parts" {
     needs_root "its files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/local-sums.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/local-sums.tar.xz"
     grep -rqaF .local-sums master journal
     mv mirrored/cluster.key .
     config
@@ -32,7 +32,7 @@ load ../../compat/old-xattrs
 
 @test "a record with .old-xattrs opens, and no copy brings the removed attribute back" {
     needs_root "its files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/old-xattrs.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/old-xattrs.tar.xz"
     mv mirrored/cluster.key .
     config
     start_bucket
@@ -54,7 +54,7 @@ load ../../compat/old-xattrs
 
 @test "owed headers and tags reach the bucket with the newer content" {
     needs_root "its files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/headers.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/headers.tar.xz"
     run -0 "$CV_TOOLS/cv-rows" master/rows $CLUSTER
     has " headers 1"
     mv mirrored/cluster.key .

@@ -1,11 +1,11 @@
 #!/usr/bin/env bats
-# The stored history and savings. tests/compat/make-history made the cluster.
+# The stored history and savings. tests/compat/makers/make-history made the cluster.
 # run-bats: 10 s, once
 load ../lib
 load ../../compat/cluster
 
 @test "stored removals, events, slow operations and savings are shown" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/history.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/history.tar.xz"
     config
     sed -i 's/^master:$/&\n  history_ms: 3650d/' curvine.yaml
     up
@@ -29,7 +29,7 @@ costs_on() { # DAY [FLAG of cv cost]
 @test "a month in which 0.5 counted no reads shows no loss, and the next month has savings" {
     needs_root "the stored cluster belongs to root"
     gcc -D_GNU_SOURCE -shared -fPIC -o odd.so "$CV_ROOT/tests/support/tools/odd_host.c"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/0.5-stopped.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/0.5-stopped.tar.xz"
     config
     for day in 2027-01-02 2027-01-03; do # the second leader loads the record of the first
         costs_on $day

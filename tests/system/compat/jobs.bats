@@ -1,12 +1,12 @@
 #!/usr/bin/env bats
-# What tests/compat/make-level8-jobs stored opens with the programs of today.
+# What tests/compat/makers/make-level8-jobs stored opens with the programs of today.
 # run-bats: 5 s
 load ../lib
 load ../../compat/cluster
 
 @test "stored jobs with --everywhere go on, and reach a worker that has joined since" {
     needs_root "its files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level8-jobs.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level8-jobs.tar.xz"
     mkdir -p bucket/{flushed,logged}
     for file in bucket/{flushed,logged}/{1..4}; do seq 300000 >"$file"; done
     config

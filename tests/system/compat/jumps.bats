@@ -1,12 +1,12 @@
 #!/usr/bin/env bats
-# The stored jumps of a single host's clock. tests/compat/make-jumps made the cluster.
+# The stored jumps of a single host's clock. tests/compat/makers/make-jumps made the cluster.
 # run-bats: 15 s, once
 load ../lib
 load ../../compat/cluster
 
 @test "a stored jump of the clock expires no scratch file" {
     needs_root "its directories are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/jumps.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/jumps.tar.xz"
     config
     up
     for ttl in 23h 22h; do # a new TTL starts a walk, and the second one follows the vote

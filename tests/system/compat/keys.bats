@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What tests/compat/make-level7-keys stored opens with the programs of today.
+# What tests/compat/makers/make-level7-keys stored opens with the programs of today.
 # run-bats: 5 s, once
 load ../lib
 load ../../compat/cluster
@@ -9,7 +9,7 @@ load ../../compat/cluster
     command -v xz >/dev/null || skip "needs xz"
     cd "$BATS_TEST_TMPDIR"
     declare -gA started=()
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level7-keys.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level7-keys.tar.xz"
     "$CV_TOOLS/cv-rows" master/rows $CLUSTER
     mv mirrored/cluster.key .
     config
@@ -30,7 +30,7 @@ load ../../compat/cluster
     needs_root "its files are root's"
     cd "$BATS_TEST_TMPDIR"
     declare -gA started=()
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level9-maps.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level9-maps.tar.xz"
     "$CV_TOOLS/cv-rows" master/rows $CLUSTER
     mv mirrored/cluster.key .
     config
@@ -46,9 +46,9 @@ load ../../compat/cluster
     c fsck
 }
 
-@test "level 15: each data directory says whether its daemon starts without a key" { # tests/compat/make-level15
+@test "level 15: each data directory says whether its daemon starts without a key" { # tests/compat/makers/make-level15
     needs_root "its files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level15.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level15.tar.xz"
     config
     run -2 timeout 20 cv-worker --config curvine.yaml
     has "a new cluster is closed"

@@ -1,12 +1,12 @@
 #!/usr/bin/env bats
-# Stored clusters with one format each. The scripts make-* in tests/compat made them.
+# Stored clusters with one format each. The scripts in tests/compat/makers made them.
 # run-bats: 8 s, once
 load ../lib
 load ../mock
 load ../../compat/cluster
 
 @test "stored provisional changes are there, and others go on though their mount never comes back" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level8-provisional.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level8-provisional.tar.xz"
     config
     up
     [ "$(c fs ls -1 :/d)" = file ]
@@ -17,7 +17,7 @@ load ../../compat/cluster
 }
 
 @test "stored aliases and proxies are there" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/aliases.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/aliases.tar.xz"
     config
     up
     "$CV_ROOT/tests/compat/route-urls" "$CV_ROOT/build/lib/libcurvine.so" 60000 s3://any
@@ -28,7 +28,7 @@ load ../../compat/cluster
 }
 
 @test "a stored frozen set has its digest and its version" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/frozen.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/frozen.tar.xz"
     cp -r master/rows rows
     "$CV_TOOLS/cv-rows" rows $CLUSTER | grep ufs_version
     config
@@ -39,7 +39,7 @@ load ../../compat/cluster
 }
 
 @test "a stored file that a HEAD alone has found gives way to its directory" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/unchecked.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/unchecked.tar.xz"
     printf '%s\n' both both/below >keys
     mock_start s3 --objects keys
     config
@@ -50,7 +50,7 @@ load ../../compat/cluster
 }
 
 directories_open() { # EXAMPLE
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/$1.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/$1.tar.xz"
     config
     up
     # The attachment still names the bucket that has stopped.

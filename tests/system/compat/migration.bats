@@ -11,7 +11,7 @@ start_master() {
 
 @test "a paused cluster is migrated without a worker, stays paused, and loses nothing" {
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/0.4-killed.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/0.4-killed.tar.xz"
     config
     start_master
     until_ok 30 is_migrated
@@ -19,7 +19,7 @@ start_master() {
     c sync status --json | jq -e '.. | objects | select(.paused? // .state? == "paused")'
     start worker cv-worker --config curvine.yaml
     until_ok 30 has_worker
-    describe | comparable | diff <(comparable <"$CV_ROOT/tests/compat/0.4-killed.manifest") -
+    describe | comparable | diff <(comparable <"$CV_ROOT/tests/compat/stored/0.4-killed.manifest") -
     [ "$(cat mirrored/latest)" = step1 ]
     c sync resume :/back
     c sync flush
@@ -33,7 +33,7 @@ start_master() {
 @test "every stored cluster is migrated without a worker, and has no damaged row" {
     needs_root "the stored files are root's"
     local stored migrated=0
-    for stored in "$CV_ROOT"/tests/compat/*.tar.xz; do
+    for stored in "$CV_ROOT"/tests/compat/stored/*.tar.xz; do
         mkdir "$BATS_TEST_TMPDIR/$((++migrated))"
         cd "$BATS_TEST_TMPDIR/$migrated"
         tar --no-same-owner -xf "$stored"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What tests/compat/make-level8-quotas stored opens with the programs of today.
+# What tests/compat/makers/make-level8-quotas stored opens with the programs of today.
 # run-bats: 5 s, once
 load ../lib
 load ../../compat/cluster
@@ -8,7 +8,7 @@ load ../../compat/cluster
     needs_root "its files are root's"
     cd "$BATS_TEST_TMPDIR"
     declare -gA started=()
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level8-quotas.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level8-quotas.tar.xz"
     "$CV_TOOLS/cv-rows" master/rows $CLUSTER
     config
     up

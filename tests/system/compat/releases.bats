@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# What the releases from 0.2 on stored and offered is still there: tests/compat/make-release made the files.
+# What the releases from 0.2 on stored and offered is still there: tests/compat/makers/make-release made the files.
 # run-bats: 70 s, once, defaults
 load ../lib
 load ../../compat/cluster
@@ -9,7 +9,7 @@ COMPAT=$CV_ROOT/tests/compat
 # opens_whole CLUSTER NAME...: a stored cluster, with the files of these names.
 opens_whole() {
     local name n
-    tar --no-same-owner -xf "$COMPAT/$1.tar.xz"
+    tar --no-same-owner -xf "$COMPAT/stored/$1.tar.xz"
     cp -r master stored
     "$CV_TOOLS/cv-rows" stored/rows $CLUSTER >rows.txt
     grep -q '^writeback ' rows.txt
@@ -18,7 +18,7 @@ opens_whole() {
     config
     up
     describe | comparable >found
-    comparable <"$COMPAT/$1.manifest" | diff - found
+    comparable <"$COMPAT/stored/$1.manifest" | diff - found
     for name in "${@:2}"; do
         for n in 11000 12000 13000; do c fs cat ":/$name/$n" | cmp - <(seq $n | head -c $n); done
         [ ! -e "mirrored/unsaved-$name" ]
@@ -116,9 +116,9 @@ has_rotated() {
         added=$(grep -c "^$release [^ ]* option " "$COMPAT/interface.txt" || true)
         dropped=$(grep -c "^[^ ]* $release option " "$COMPAT/interface.txt" || true)
         options=$((options + added - dropped))
-        [ "$(grep -c '^  ' "$COMPAT/$release.yaml")" = "$options" ]
-        cv config check "$COMPAT/$release.yaml"
-        for program in cv-journal cv-master cv-worker cv-fuse; do $program -c "$COMPAT/$release.yaml" --check-config; done
+        [ "$(grep -c '^  ' "$COMPAT/stored/$release.yaml")" = "$options" ]
+        cv config check "$COMPAT/stored/$release.yaml"
+        for program in cv-journal cv-master cv-worker cv-fuse; do $program -c "$COMPAT/stored/$release.yaml" --check-config; done
     done
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A stored cluster with replicas opens, and its repair goes on: tests/compat/make-level7-replicas made it.
+# A stored cluster with replicas opens, and its repair goes on: tests/compat/makers/make-level7-replicas made it.
 # run-bats: 10 s, once
 load ../lib
 load ../../compat/cluster
@@ -7,7 +7,7 @@ load ../../compat/cluster
 status_is() { c scrub status --json | jq -ne "input | $1"; }
 
 @test "stale and unsettled replicas, the pause and the last pass of the scrub are as they were stored" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level7-replicas.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level7-replicas.tar.xz"
     config
     sed -i 's/^master:$/&\n  session_timeout_ms: 5s/' curvine.yaml # the writer is gone
     up

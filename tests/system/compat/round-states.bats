@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Clusters that 0.4 left in each state of a round are migrated, and drain. tests/compat/make-round-states made them.
+# Clusters that 0.4 left in each state of a round are migrated, and drain. tests/compat/makers/make-round-states made them.
 # run-bats: 80 s, long, once, disk
 load ../lib
 load ../s3
@@ -14,7 +14,7 @@ files_are() { [ "$(files)" = "$1" ]; }
 
 drains() { # STATE NUMBER
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/round-$1.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/round-$1.tar.xz"
     "$CV_TOOLS/cv-rows" master/rows $CLUSTER | grep " round_state $2 "
     s3_start data
     cp -a mirrored/{cluster.key,s3.data,s3.meta} .

@@ -1,12 +1,12 @@
 #!/usr/bin/env bats
-# Stored clusters open, and their queues of write-back drain. tests/compat/make-round made those of levels 10 to 12.
+# Stored clusters open, and their queues of write-back drain. tests/compat/makers/make-round made those of levels 10 to 12.
 # run-bats: 50 s, once, disk
 load ../lib
 load ../../compat/cluster
 
 round_ends() { # LEVEL
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level$1.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level$1.tar.xz"
     mkdir bucket
     [ "$(cat mirrored/latest)" = step1 ]
     config
@@ -35,9 +35,9 @@ round_ends() { # LEVEL
     round_ends 12
 }
 
-@test "level 13: a ledger with a closed generation drains" { # tests/compat/make-ledger
+@test "level 13: a ledger with a closed generation drains" { # tests/compat/makers/make-ledger
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/ledger.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/ledger.tar.xz"
     mkdir bucket
     [ "$(cat mirrored/latest)" = step1 ]
     config
@@ -56,9 +56,9 @@ entry_flags() { # NAME...
         "$CV_ROOT/meta/writeback/ledger/ledger_rows.h"
 }
 
-@test "a log that waits in a stored ledger gets its last line" { # tests/compat/make-log
+@test "a log that waits in a stored ledger gets its last line" { # tests/compat/makers/make-log
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/log.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/log.tar.xz"
     mkdir bucket
     [ "$(tail -n 1 mirrored/log)" = old ]
     cp -r master/rows rows
@@ -77,9 +77,9 @@ entry_flags() { # NAME...
     [[ $output != *$order* ]]
 }
 
-@test "level 14: a checkpoint leaves its temporary prefix, and a frozen file has its ctime" { # tests/compat/make-level14
+@test "level 14: a checkpoint leaves its temporary prefix, and a frozen file has its ctime" { # tests/compat/makers/make-level14
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level14.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level14.tar.xz"
     mkdir bucket
     [ "$(cat mirrored/last/.metadata)" = step1 ]
     cp -r master/rows rows
@@ -99,9 +99,9 @@ entry_flags() { # NAME...
     c fsck
 }
 
-@test "the index of claims: a removed directory makes way for a file" { # tests/compat/make-claims
+@test "the index of claims: a removed directory makes way for a file" { # tests/compat/makers/make-claims
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/claims.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/claims.tar.xz"
     mkdir bucket
     [ "$(find mirrored/name -type d | wc -l)" = 3 ]
     config
@@ -111,9 +111,9 @@ entry_flags() { # NAME...
     c fsck
 }
 
-only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
+only_named_xattrs_change() { # ARCHIVE of tests/compat/makers/make-xattr-changes
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/$1.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/$1.tar.xz"
     mkdir bucket
     for name in gone late shared; do setfattr -n user.$name -v 2 mirrored/d; done
     config
@@ -132,9 +132,9 @@ only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
 }
 
 # The unpacked old file is another file than the recorded one. So it stays, and the new one inherits nothing from it.
-@test "a chain of overwrites: the last content arrives under the new name" { # tests/compat/make-overwrite
+@test "a chain of overwrites: the last content arrives under the new name" { # tests/compat/makers/make-overwrite
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/overwrite.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/overwrite.tar.xz"
     mkdir bucket
     [ "$(ls -A mirrored)" = old ]
     setfattr -n user.foreign -v kept mirrored/old
@@ -148,9 +148,9 @@ only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
     c fsck
 }
 
-@test "a round with a doubtful marker ends, and that marker arrives last" { # tests/compat/make-doubtful
+@test "a round with a doubtful marker ends, and that marker arrives last" { # tests/compat/makers/make-doubtful
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/doubtful.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/doubtful.tar.xz"
     run -0 "$CV_TOOLS/cv-rows" master/rows $CLUSTER
     has " round_doubtful 1"
     mkdir bucket
@@ -167,9 +167,9 @@ only_named_xattrs_change() { # ARCHIVE of tests/compat/make-xattr-changes
     c fsck
 }
 
-@test "a stored pattern with a directory makes its files markers" { # tests/compat/make-markers
+@test "a stored pattern with a directory makes its files markers" { # tests/compat/makers/make-markers
     needs_root "the stored files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/markers.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/markers.tar.xz"
     mkdir -p bucket mirrored
     config
     up

@@ -1,10 +1,10 @@
 #!/usr/bin/env bats
-# What an SDK of 0.4 left behind is still read: tests/compat/make-sdk made it.
+# What an SDK of 0.4 left behind is still read: tests/compat/makers/make-sdk made it.
 # run-bats: 5 s
 load ../lib
 load ../../compat/cluster
 
-unpack() { tar --no-same-owner -xf "$CV_ROOT/tests/compat/sdk.tar.xz"; }
+unpack() { tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/sdk.tar.xz"; }
 routes() { "$CV_ROOT/tests/compat/route-urls" "$CV_ROOT/build/lib/libcurvine.so" 10 file:///proc/self/cwd/{bucket,mirrored,other}/a | xargs; }
 
 has_caching_sessions() { # COUNT

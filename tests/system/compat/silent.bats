@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# The record of a session that has stopped renewing. tests/compat/make-silent made the stored cluster.
+# The record of a session that has stopped renewing. tests/compat/makers/make-silent made the stored cluster.
 # run-bats: 10 s, long
 load ../lib
 load ../../compat/cluster
@@ -12,7 +12,7 @@ teardown() {
 @test "a stored session stays silent, and a mount is silent only while it is frozen" {
     needs_root "the stored cluster is root's"
     [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
-    tar -xf "$CV_ROOT/tests/compat/silent.tar.xz"
+    tar -xf "$CV_ROOT/tests/compat/stored/silent.tar.xz"
     config
     sed -i 's/^master:$/&\n  session_timeout_ms: 10m/' curvine.yaml
     up

@@ -1,12 +1,12 @@
 #!/usr/bin/env bats
-# A temporary worker, the Hub's records and a trash in the cache, as stored. tests/compat/make-temporary made the cluster.
+# A temporary worker, the Hub's records and a trash in the cache, as stored. tests/compat/makers/make-temporary made the cluster.
 # run-bats: 15 s, once
 load ../lib
 load ../hub
 load ../../compat/cluster
 
 unpack() {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/temporary.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/temporary.tar.xz"
     config
 }
 

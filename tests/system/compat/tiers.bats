@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# A stored cluster of feature level 7 whose worker has two volumes (tests/compat/make-level7-tiers), one with a
-# worker's small files (tests/compat/make-notes), one with large pages (tests/compat/make-pages), and two whose rows say how far
+# A stored cluster of feature level 7 whose worker has two volumes (tests/compat/makers/make-level7-tiers), one with a
+# worker's small files (tests/compat/makers/make-notes), one with large pages (tests/compat/makers/make-pages), and two whose rows say how far
 # a file reaches (make-reach, make-hole), one with a padded file (make-padded), and one that a far write has stopped (make-far).
 # run-bats: 10 s, disk
 load ../lib
@@ -13,7 +13,7 @@ setup() {
 }
 
 open_with() { # DIR...
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/level7-tiers.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/level7-tiers.tar.xz"
     config
     sed -i "s|^  dirs:.*|  dirs: [$(printf '"%s", ' "$@" | sed 's/, $//')]|" curvine.yaml
 }
@@ -38,7 +38,7 @@ open_with() { # DIR...
 }
 
 @test "the small files of a worker are read, and none counts as damaged" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/notes.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/notes.tar.xz"
     ls worker/{mounted,sync.failed,exports,incarnation}
     config
     up
@@ -49,7 +49,7 @@ open_with() { # DIR...
 }
 
 @test "a worker knows from its stored files where it has served, and that it met a clone" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/host.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/host.tar.xz"
     config
     run -1 cv-worker -c curvine.yaml --set worker.host=first rejoin
     has "may be the original"
@@ -65,7 +65,7 @@ open_with() { # DIR...
 uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | debug | . == $bytes'; }
 
 @test "a directory that was formatted with pages of 64 KiB frees as much as it has charged" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/pages.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/pages.tar.xz"
     config
     up
     c fs cat :/bucket/file | cmp - <(head -c $((1048576 + 6000)) <(yes pages))
@@ -75,7 +75,7 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
 }
 
 @test "a stored row shows that a file without checksums was truncated" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/reach.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/reach.tar.xz"
     truncate -s 1M worker/written/*
     config
     up
@@ -84,7 +84,7 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
 }
 
 @test "a stored row says how far its file reached in another boot" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/hole.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/hole.tar.xz"
     config
     up
     c fs cat :/m/file | cmp - <(head -c 2M /dev/zero | tr '\0' x)
@@ -95,7 +95,7 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
     head -c 2M /dev/zero | tr '\0' x >good
     for size in 1G 2M; do
         rm -rf worker master journal
-        tar --no-same-owner -xf "$CV_ROOT/tests/compat/padded.tar.xz"
+        tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/padded.tar.xz"
         truncate -s $size worker/written/*
         config
         up
@@ -108,7 +108,7 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
 }
 
 @test "a stored padded file that was truncated is damaged" {
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/padded.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/padded.tar.xz"
     truncate -s 1M worker/written/*
     config
     up
@@ -118,7 +118,7 @@ uses_bytes() { c fs df --json | jq -ne --argjson bytes "$1" 'input[0].used | deb
 
 @test "a worker starts from the directory in which a far write has stopped 0.6" {
     needs_root "its files are root's"
-    tar --no-same-owner -xf "$CV_ROOT/tests/compat/far.tar.xz"
+    tar --no-same-owner -xf "$CV_ROOT/tests/compat/stored/far.tar.xz"
     config
     up
     c fs cat :/checkpoint | cmp - <(head -c 2M /dev/zero | tr '\0' x)

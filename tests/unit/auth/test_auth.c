@@ -156,7 +156,7 @@ TEST(encryption_gives_the_bytes_of_openssls_aes_siv)
     EVP_CIPHER_free(cipher);
 }
 
-/* From tests/compat/level7-keys.tar.xz. */
+/* From tests/compat/stored/level7-keys.tar.xz. */
 TEST(what_a_release_has_encrypted_is_decrypted)
 {
     const struct text line = TEXT("CV2558B7000000000000000000000000:"
