@@ -21,15 +21,16 @@
 #include "base/os/host.h"
 #include "base/old_glibc.h"
 #include "base/disk/page_cache.h"
+#include "fuse/cvfs_mapped.h"
 #include "fuse/mlock/cvfs_mlock.h"
 #include "fuse/mlock/cvfs_mlock_users.h"
 #include "io/net.h"
 
-#define FILES_MAX     4096
-#define SWEEP_MS      2000
-#define STEP_BYTES    (16u << 20)
-#define THREADS_MAX   16u
-#define POPULATE_READ 22 /* MADV_POPULATE_READ, which older C libraries lack */
+#define FILES_MAX    4096
+#define SWEEP_MS     2000
+#define STEP_BYTES   (16u << 20)
+#define AROUND_BYTES (64u << 10) /* a fault usually maps at least this much */
+#define THREADS_MAX  16u
 /* Our page tables take a 512th of what we lock. They may take an eighth of our own cgroup's memory. */
 #define PAGE_TABLE_RATIO 64
 
@@ -60,23 +61,43 @@ static bool has_memory(const struct cvfs_mlock_order *o)
 struct locking {
     int fd;
     char *p;
-    size_t bytes;
+    size_t bytes, stride;
     _Atomic size_t next;
     _Atomic int error;
 };
 
-/* Faults the mapping in, which takes most of a lock's time. */
-static void *populate(void *arg)
+struct step {
+    const volatile char *p;
+    size_t bytes, stride;
+};
+
+static int touch(const void *arg)
+{
+    const struct step *s = arg;
+    for (size_t at = 0; at < s->bytes; at += s->stride)
+        (void)s->p[at];
+    return 0;
+}
+
+static void *touch_steps(void *arg)
 {
     struct locking *l = arg;
     for (size_t at; !l->error && (at = atomic_fetch_add(&l->next, STEP_BYTES)) < l->bytes;) {
-        const size_t n = min(l->bytes - at, (size_t)STEP_BYTES);
-        if (!page_cache_has(l->fd, at, n, l->p + at))
-            l->error = -ENODATA;
-        else if (madvise(l->p + at, n, POPULATE_READ) < 0)
-            l->error = -errno;
+        const struct step step = {l->p + at, min(l->bytes - at, (size_t)STEP_BYTES), l->stride};
+        const int r = page_cache_has(l->fd, at, step.bytes, l->p + at) ? cvfs_mapped_try(touch, &step) : -ENODATA;
+        if (r < 0)
+            l->error = r;
     }
     return NULL;
+}
+
+/* Faults the mapping in, by reading a byte of every `stride`. MADV_POPULATE_READ would take four times as long. */
+static void populate(struct locking *l, size_t stride)
+{
+    l->next = 0;
+    l->stride = stride;
+    thread_run_parallel("mlock", min(min(host_defaults()->host.cores, THREADS_MAX), (unsigned)(l->bytes >> 27) + 1),
+                        touch_steps, l);
 }
 
 static long disk_faults(void)
@@ -97,10 +118,12 @@ static int lock_file(int fd, size_t bytes, void **ret)
     const long faults = disk_faults();
     if (madvise(l.p, bytes, MADV_RANDOM) < 0)
         l.error = -errno;
-    thread_run_parallel("mlock", min(min(host_defaults()->host.cores, THREADS_MAX), (unsigned)(bytes >> 27) + 1),
-                        populate, &l);
-    if (!l.error && mlock(l.p, bytes) < 0)
+    /* Without MLOCK_ONFAULT, the kernel would look each page up. It counts a large folio as locked only if that is
+     * mapped already. The second pass finds the pages that were not mapped at the time of the lock. */
+    populate(&l, AROUND_BYTES);
+    if (!l.error && mlock2(l.p, bytes, MLOCK_ONFAULT) < 0)
         l.error = -errno;
+    populate(&l, (size_t)getpagesize());
     const bool has_read = disk_faults() != faults;
     if (!l.error && !has_read) {
         *ret = l.p;
@@ -181,7 +204,8 @@ int cvfs_mlock_main(void)
     sigprocmask(SIG_SETMASK, &none, NULL);
     prctl(PR_SET_NAME, CVFS_MLOCK_PROGRAM);
     closefrom(CVFS_MLOCK_FDS);
-    if (chdir("/") < 0 || setsid() < 0 || fork() != 0 || cvfs_state_open(CVFS_MLOCK_STATE, &p.state) < 0)
+    if (chdir("/") < 0 || setsid() < 0 || fork() != 0 || cvfs_mapped_start() < 0 ||
+        cvfs_state_open(CVFS_MLOCK_STATE, &p.state) < 0)
         return 0;
     page_cache_query_under_filter();
     for (uint64_t sweep_ms = 0; daemon.fd >= 0 || p.count;) {
