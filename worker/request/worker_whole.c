@@ -4,7 +4,8 @@
  * (docs/internals/client.md). The kernel takes the backing file's length for the file's, and its holes for zeros. The
  * file is exported first, so the chunks that are found present stay present.
  *
- * - All pages must be verified and in the page cache, where the mount locks them (fuse/mlock/cvfs_mlock.h).
+ * - All pages must be verified and in the page cache, where the mount locks them (fuse/mlock/cvfs_mlock.h). If only a
+ *   few are not, the request reads them. Otherwise one reclaimed page would slow down the whole file.
  * - Until the host reboots, the worker may unlink that file but never punch it, because mappings outlive RELEASE.
  * - The mount waits half a second for it. The first open decides for the inode until the last RELEASE, also across a
  *   restart, or the kernel gives EIO.
@@ -22,16 +23,45 @@
 #include "worker/core/worker_exports.h"
 #include "worker/request/worker_request.h"
 
-static bool has_block(struct worker_request *q, uint32_t index, uint32_t length)
+/* A request reads at most this many chunks, and an eighth of the file. */
+#define REREAD_CHUNKS_MAX 64u
+
+/* Returns the block's chunks that must be verified. Errors: -ENODATA the exported file lacks some of the block. */
+static int find_unverified(struct worker_request *q, uint32_t index, uint32_t length, uint64_t *ret)
 {
     struct block_presence p;
     int r = block_presence(q->store, q->block.inode, index, &p);
     if (r == -CV_NOT_PREPARED && block_prepare(q->store, q->block.inode, index) == 0)
         r = block_presence(q->store, q->block.inode, index, &p);
-    if (r < 0 || p.version != q->block.version || p.file_id != q->export.file_id || p.dirty || p.packed || p.open)
-        return false;
-    uint64_t all = worker_chunks(0, length);
-    return p.length == length && (p.readable & (p.checked | ~p.checksummed) & all) == all;
+    const uint64_t all = worker_chunks(0, length);
+    if (r < 0 || p.version != q->block.version || p.file_id != q->export.file_id || p.dirty || p.packed || p.open ||
+        p.length != length || (p.readable & all) != all)
+        return -ENODATA;
+    *ret = p.checksummed & ~p.checked & all;
+    return 0;
+}
+
+static uint32_t length_of(const struct rec_block *b, uint32_t index)
+{
+    return (uint32_t)min(b->file_bytes - (uint64_t)index * b->block_bytes, (uint64_t)b->block_bytes);
+}
+
+/* Counts the file's chunks that are not verified or not in the page cache, until there are more than `most`. */
+static uint64_t count_cold(struct worker_request *q, uint32_t blocks, uint64_t most)
+{
+    uint64_t count = 0, cold;
+    for (uint32_t index = 0; index < blocks && count <= most; index++) {
+        const uint64_t start = (uint64_t)index * q->block.block_bytes;
+        const uint32_t length = length_of(&q->block, index);
+        if (worker_request_dead(q) || find_unverified(q, index, length, &cold) < 0)
+            return UINT64_MAX;
+        const bool has_pages = page_cache_has(q->export.fd, start, length, NULL);
+        for (uint32_t at = 0; !has_pages && at < length; at += BLOCK_CHUNK_BYTES)
+            if (!page_cache_has(q->export.fd, start + at, min(length - at, BLOCK_CHUNK_BYTES), NULL))
+                cold |= UINT64_C(1) << at / BLOCK_CHUNK_BYTES;
+        count += (unsigned)__builtin_popcountll(cold);
+    }
+    return count;
 }
 
 static bool is_whole(struct worker_request *q)
@@ -40,11 +70,15 @@ static bool is_whole(struct worker_request *q)
     struct stat st;
     if (q->export.segment || fstat(q->export.fd, &st) < 0 || (uint64_t)st.st_size != b->file_bytes)
         return false;
-    for (uint64_t at = 0; at < b->file_bytes; at += b->block_bytes)
-        if (worker_request_dead(q) ||
-            !has_block(q, (uint32_t)(at / b->block_bytes), (uint32_t)min(b->file_bytes - at, (uint64_t)b->block_bytes)))
+    const uint32_t blocks = (uint32_t)((b->file_bytes + b->block_bytes - 1) / b->block_bytes);
+    const uint64_t most = min(b->file_bytes / BLOCK_CHUNK_BYTES / 8, (uint64_t)REREAD_CHUNKS_MAX);
+    const uint64_t cold = count_cold(q, blocks, most);
+    if (!cold || cold > most)
+        return !cold;
+    for (struct block_key key = worker_block_key(b); key.index < blocks; key.index++)
+        if (block_read_prepare(q->store, &key, 0, length_of(b, key.index), BLOCK_READ_RECHECK) < 0)
             return false;
-    return page_cache_has(q->export.fd, 0, b->file_bytes, NULL);
+    return !count_cold(q, blocks, 0);
 }
 
 /* Count the file against the limit for passthrough, and return whether it fits. The space of a file that the kernel has
@@ -60,8 +94,9 @@ static bool has_space(struct worker_request *q)
 static void open_direct(struct worker_request *q)
 {
     char path[48];
+    uint64_t unverified;
     snprintf(path, sizeof(path), "/proc/self/fd/%d", q->export.fd);
-    if (!has_block(q, q->block.index, q->content) || !has_space(q) ||
+    if (find_unverified(q, q->block.index, q->content, &unverified) < 0 || unverified || !has_space(q) ||
         block_export_until_boot(q->store, q->export.file_id) < 0 ||
         (q->direct_fd = open(path, O_RDONLY | O_CLOEXEC)) < 0)
         return;

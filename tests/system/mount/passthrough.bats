@@ -69,6 +69,12 @@ press() {
     find "$CLUSTER/worker/files" -type f -exec dd if={} iflag=nocache count=0 status=none \;
 }
 
+press_middle() {
+    sync -f "$CLUSTER/worker/files"
+    find "$CLUSTER/worker/files" -type f -size +16M -exec dd if={} iflag=nocache bs=2M skip=5 count=1 of=/dev/null status=none \;
+    find "$CLUSTER/worker/files" -type f -size +16M -exec fincore -nb -o RES,SIZE {} + | awk '{ exit !($1 < $2 && $1 > $2 / 2) }'
+}
+
 map() {
     start mapper "$TOOLS/hold-mapping" "$1" bucket/large
     until_ok 20 grep -q mapped mapper.log
@@ -175,6 +181,18 @@ locked_files() { for pid in $(lockers); do grep "$CLUSTER" "/proc/$pid/maps"; do
     grep damaged "$CLUSTER"/log/*worker*
     c load :/b/large
     passes large
+}
+
+@test "a file of which a few pages have left memory is passed through at once, unless they are damaged on the disk" {
+    bucket_on_own_disk
+    c load :/b/large
+    press_middle
+    passes large
+    until_ok 30 is_unlocked
+    damage
+    press_middle
+    run ! passes large
+    grep damaged "$CLUSTER"/log/*worker*
 }
 
 @test "damage on the disk is found while a model is gathered, before its file is passed through" {
