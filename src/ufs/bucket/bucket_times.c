@@ -14,8 +14,9 @@
 #include "base/os/host.h"
 #include "base/log.h"
 #include "ufs/bucket/bucket_job.h"
+#include "ufs/ufs_line.h"
 
-#define HEADS_MAX       32 /* HEAD requests in flight at once */
+#define HEADS_MAX       256u /* HEAD requests of one page at once */
 #define SETTLE_S        5
 #define WAYS            32u   /* the cache's associativity. When the table is half full, one set in 8,000 overflows */
 #define HOST_BYTES_EACH 4096u /* one entry for so many bytes of RAM: up to a 128th of the memory, or 32 MiB */
@@ -39,8 +40,8 @@ struct bucket_times_run {
     void (*done)(struct bucket_job *j);
     const struct bucket_page_entry *entries;
     size_t count, next;
-    unsigned running;
-    struct bucket_times_head heads[HEADS_MAX];
+    unsigned running, head_count;
+    struct bucket_times_head heads[];
 };
 
 void bucket_times_fini(struct bucket_times *t)
@@ -282,11 +283,13 @@ static void request_entry_time(struct bucket_times_run *run, struct ufs *u, size
     e->unproved ? request_proof(h, u) : request_head(h, u);
 }
 
-/* Starts further requests. Returns whether any is in flight. */
+/* Starts further requests. Returns whether any is in flight. Some must wait for a connection, or the limit of
+ * connections would not grow (ufs_line.h). But few do, because the requests of other callers queue behind them. */
 static bool start_requests(struct bucket_times_run *run)
 {
     struct ufs *u = ufs_newest(run->job->op->ufs);
-    for (; run->next < run->count && run->running < HEADS_MAX && !u->closing; run->next++) {
+    const unsigned most = min(run->head_count, ufs_line_of(u)->limit * 3 / 2 + 1);
+    for (; run->next < run->count && run->running < most && !u->closing; run->next++) {
         const struct bucket_page_entry *e = &run->entries[run->next];
         const struct bucket_time *t = find(&bucket_of(run->job)->times, hash_of(e));
         if (!e->unproved && !needs_head(run->job, e))
@@ -331,13 +334,15 @@ bool bucket_times_request(struct bucket_job *j, void (*done)(struct bucket_job *
 {
     if (!(bucket_times_are_wanted(j) || needs_requests(&j->page)) || j->timed)
         return false;
-    struct bucket_times_run *run = calloc(1, sizeof(*run));
+    const unsigned head_count = (unsigned)min(j->page.count, (size_t)HEADS_MAX);
+    struct bucket_times_run *run = calloc(1, sizeof(*run) + head_count * sizeof(run->heads[0]));
     if (!run) {
         j->page.error = -ENOMEM;
         return false;
     }
     run->entries = j->page.entries;
     run->count = j->page.count;
+    run->head_count = head_count;
     run->job = j;
     run->done = done;
     j->timed = true;
@@ -353,7 +358,7 @@ void bucket_times_cancel(struct bucket_job *j)
 {
     struct bucket_times_run *run = j->times;
     run->next = run->count;
-    for (int i = 0; i < HEADS_MAX; i++)
+    for (unsigned i = 0; i < run->head_count; i++)
         if (run->heads[i].busy && run->heads[i].op.state)
             run->heads[i].op.ufs->ops->cancel(&run->heads[i].op);
 }

@@ -34,6 +34,7 @@ static struct {
     const char *denied; /* requests with this in their URL get 403; may be NULL */
     enum outage outage;
     uint64_t heads, lists, trace;
+    uint32_t in_flight, most_in_flight;
     struct list exchanges;
 } bucket;
 
@@ -166,6 +167,7 @@ static void exchange_free(struct exchange *x)
 {
     loop_timer_stop(NULL, &x->timer);
     list_remove(&x->link);
+    bucket.in_flight--;
     REAL(ufs_transfer_drop)(x->t);
     buf_fini(&x->body);
     free(x);
@@ -241,6 +243,8 @@ int WRAP(ufs_transfer_start)(struct ufs_transfer *t, struct ufs_connections *c)
     x->ms -= way_ms;
     t->began_ns = sim.now;
     list_push_back(&bucket.exchanges, &x->link);
+    bucket.in_flight++;
+    bucket.most_in_flight = max(bucket.most_in_flight, bucket.in_flight);
     sim_after(&x->timer, way_ms, arrive);
     return 0;
 }
