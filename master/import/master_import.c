@@ -113,6 +113,14 @@ static void end_as_down(struct master_import_wait *w)
     import_wait_end(w, -CV_UFS_FAILED);
 }
 
+static struct import_readings *readings_of(const struct import_directory *d)
+{
+    struct import_readings *r = &d->import->readings[d->attachment % array_size(d->import->readings)];
+    if (r->attachment != d->attachment)
+        *r = (struct import_readings){d->attachment};
+    return r;
+}
+
 /* Gathers the facts from which import_plan() chooses between a lookup and a listing. Speculative listings leave a
  * quarter of the listing slots to requests that need them. Inspecting a tree is expensive, so that is done only where
  * the plan could use it. */
@@ -135,6 +143,7 @@ static struct import_facts facts_of(const struct import_directory *d, const stru
         .has_unique_names = import_has_unique_names(d),
         .freezes = import_freeze_of(d).state,
         .has_capacity = m->running < bound(master_listings) - bound(master_listings) / 4,
+        .readings = *readings_of(d),
         .kind = kind,
         .prefix_n = (uint32_t)d->prefix.n,
         .account = d->account,
@@ -177,6 +186,7 @@ static struct import_plan plan_for(struct import_directory *d, const struct mast
             if (p.source == FROM_TREE_PAGE)
                 *ret_page = flat_page_of_tree(d->attachment, import_prefix_of(d));
             d->account = p.account;
+            *readings_of(d) = p.readings;
             return p;
         }
     }

@@ -166,6 +166,7 @@ struct master_import {
     struct loop_timer tick, expiry;
     struct import_flat flat;
     struct import_walk walks[16];
+    struct import_readings readings[16];
     /* Recursive listings that prefetch for a tree walk, and the listings that wait for one of them. */
     struct list spans, awaiting;
     struct list datings;

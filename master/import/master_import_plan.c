@@ -64,8 +64,11 @@
  * Other attachments prefetch less:
  * - In a writable attachment, the leader lists a directory before the first change in it. It uses prefetched metadata
  *   only briefly, and only until write-back next changes a store. Each file takes a HEAD, even with a preview.
- * - If each object needs a HEAD for its metadata, the leader makes no guesses. It still renews listings, and still
- *   lists small directories ahead of a program that walks a tree. The price of a page includes its HEADs.
+ * - If each object needs a HEAD for its metadata, the price of a page includes its HEADs. The leader renews listings,
+ *   and lists small directories ahead of a program that walks a tree. Otherwise it guesses only for a program that
+ *   reads a *data set*: in ten seconds, 16 new names of the attachment were looked up beside a file that was found
+ *   before. A small directory then gets its guess after one lookup for each 32 of its names. Without it, each file
+ *   would wait for a HEAD and then for a GET, since workers prefetch only the files of listed directories.
  * - With prefetch=no, and in stores that are not buckets, the leader makes no guesses either.
  */
 #include "master/import/master_import_plan.h"
@@ -81,6 +84,12 @@
 /* Lookups in a directory earn a budget (credit) for speculative listings. The first listing needs the credit for this
  * many pages, which three lookups with a LIST earn. */
 #define FIRST_PAGES 6u
+/* So many lookups of further files within SET_NS show that a program reads a data set. A lookup in a small directory
+ * then pays for the HEADs of SET_NAMES names. */
+#define SET_LOOKUPS 16u
+#define SET_NS      (10 * NS_PER_S)
+#define SET_NAMES   32u
+#define HEAD_CREDIT 2u /* the credit of a lookup that sends only a HEAD */
 
 static bool count_lookup(struct import_account *a, uint64_t now)
 {
@@ -145,7 +154,7 @@ static uint32_t credit_for(const struct import_facts *f, const struct master_imp
         return LOOKUP_CREDIT;
     if (!takes_only_head(f, w) && (!previewed || f->is_plain))
         return LOOKUP_CREDIT;
-    return w->known || is_large(&f->account) ? 1 : 2;
+    return w->known || is_large(&f->account) ? 1 : HEAD_CREDIT;
 }
 
 /* Adds a lookup's share to the directory's budget (credit) for speculative listings. The budget restarts at 0 when the
@@ -199,14 +208,31 @@ static bool lacks_preview(const struct import_facts *f, const struct master_impo
 
 /* ---- actions ---- */
 
-/* Plans the lookup of one name in a bucket that allows no speculative listings, except after a burst of lookups. */
+/* Counts the lookup if it is for a further file of its directory. Returns whether a program reads a data set. */
+static bool count_reading(struct import_facts *f, const struct master_import_wait *w)
+{
+    struct import_readings *r = &f->readings;
+    if (f->now - r->since_ns > SET_NS)
+        *r = (struct import_readings){r->attachment, .since_ns = f->now};
+    r->count += f->account.found_file && !w->known && hash_bytes(0, w->name.p, w->name.n) != f->account.last_name;
+    return f->guess == GUESS_LISTED && !w->known && r->count >= SET_LOOKUPS;
+}
+
+/* Plans the lookup of one name in a bucket that allows no speculative listings, except after a burst of lookups, or for
+ * the reader of a data set. */
 static enum import_action without_guesses(struct import_facts *f, const struct master_import_wait *w, bool burst)
 {
+    struct import_account *a = &f->account;
+    const bool reads_set = count_reading(f, w);
     add_credit(f, w, burst);
     const bool previews = lacks_preview(f, w);
-    f->account.had_name = true;
-    if (is_large(&f->account))
+    a->had_name = true;
+    if (is_large(a))
         return burst && !f->lists && f->has_capacity && has_earned_listing(f) ? PLAN_GUESS_AND_LOOKUP : PLAN_LOOKUP;
+    if (reads_set && !f->lists && f->has_capacity && a->names && a->credit / HEAD_CREDIT * SET_NAMES >= a->names) {
+        a->credit = max(a->credit, (uint64_t)page_price_of(f));
+        return PLAN_GUESS_AND_LOOKUP;
+    }
     if (burst && f->lists)
         return PLAN_JOIN;
     if (burst && is_of_unknown_size(f))
@@ -331,6 +357,7 @@ struct import_plan import_plan(struct import_facts f, const struct master_import
     struct import_plan p = {};
     p.action = w->only_name ? PLAN_LOOKUP : choose(&f, w, &p);
     p.account = f.account;
+    p.readings = f.readings;
     p.page_price = page_price_of(&f);
     return p;
 }

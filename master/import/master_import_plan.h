@@ -27,6 +27,13 @@ struct import_account {
     bool had_name;         /* a client has already looked up a new name in the directory */
 };
 
+/* Counts an attachment's recent lookups of further files in their directories, to detect a program that reads a data
+ * set. */
+struct import_readings {
+    uint32_t attachment, count;
+    uint64_t since_ns;
+};
+
 enum import_reply { NOT_KNOWN, SAYS_NO, SAYS_YES };
 
 struct import_facts {
@@ -35,6 +42,7 @@ struct import_facts {
     enum master_ufs_guess guess;
     bool is_bucket, is_plain, restores, has_unique_names, freezes;
     bool has_capacity; /* a slot is free for a speculative listing */
+    struct import_readings readings;
     /* Facts about the directory. */
     enum ufs_directory kind;
     uint32_t prefix_n;
@@ -74,8 +82,9 @@ struct import_plan {
     bool by_preview;
     /* The cost of the plan. */
     struct import_account account; /* the account after the charge */
-    uint32_t page_price;           /* the price of each page of a speculative listing, in HEADs */
-    uint32_t tree_heads;           /* credit, in HEADs, towards a recursive listing of the directory's tree */
+    struct import_readings readings;
+    uint32_t page_price; /* the price of each page of a speculative listing, in HEADs */
+    uint32_t tree_heads; /* credit, in HEADs, towards a recursive listing of the directory's tree */
 };
 
 struct import_plan import_plan(struct import_facts f, const struct master_import_wait *w);

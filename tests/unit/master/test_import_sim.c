@@ -366,6 +366,61 @@ TEST_TIMEOUT(a_renewal_keeps_pace_with_many_readers, 120)
     ck_assert_str_eq(world_end(), "");
 }
 
+/* ---- first reads where each object needs a HEAD for its metadata ---- */
+
+static uint32_t read_step;
+
+static void read_next_file(struct program *p)
+{
+    if (reads_left)
+        begin_act(p, STAT, &bucket.keys[--reads_left * read_step % bucket.count]);
+}
+
+/* Eight programs look up `reads` of 5,000 files in 100 directories, `step` files apart. */
+static void read_described(uint32_t reads, uint32_t step)
+{
+    char name[16];
+    world_begin((struct setting){.seed = 1, .staleness_s = 600, .param = "attributes", .value = "metadata"});
+    for (uint32_t i = 0; i < 100; i++) {
+        snprintf(name, sizeof(name), "d%03u", i);
+        bucket_fill(name, 50);
+    }
+    reads_left = reads;
+    read_step = step;
+    for (struct program *p = world.programs; p < world.programs + 8; p++) {
+        p->then = read_next_file;
+        read_next_file(p);
+    }
+    world_settle();
+    sim_pass(2000);
+}
+
+TEST_TIMEOUT(an_epoch_gets_the_metadata_of_its_files_in_advance, 60)
+{
+    read_described(5000, 1237);
+    ck_assert_uint_le(world.waits, 5000 / 6);
+    ck_assert_uint_le(bucket.heads, 5000 + 5000 / 5);
+    ck_assert_uint_le(bucket.lists, 2 * 100 + 20);
+    ck_assert_str_eq(world_end(), "");
+}
+
+TEST(one_file_of_each_directory_costs_no_head_for_the_others)
+{
+    read_described(100, 50);
+    ck_assert_uint_le(bucket.heads, 3ull * 100);
+    ck_assert_str_eq(world_end(), "");
+}
+
+TEST_TIMEOUT(a_listing_sends_as_many_heads_at_once_as_the_store_serves, 60)
+{
+    world_begin((struct setting){.staleness_s = 60, .param = "attributes", .value = "metadata"});
+    bucket_fill("wide", 2000);
+    act(SCAN, "wide/f00000");
+    ck_assert_uint_ge(bucket.most_in_flight, 200);
+    ck_assert_uint_le(bucket.heads, 2000 + 2);
+    ck_assert_str_eq(world_end(), "");
+}
+
 /* ---- random runs ---- */
 
 static struct {
@@ -438,6 +493,10 @@ static const char *random_run(uint64_t seed, bool forgets)
     s.is_fs = !prng_below(&choice, 6);
     s.param = prng_below(&choice, 6) ? NULL : "prefetch";
     s.value = "no";
+    if (!s.param && !s.is_fs && !prng_below(&choice, 4)) {
+        s.param = "attributes";
+        s.value = "metadata";
+    }
     world_begin(s);
     fill_at_random();
     mix = (typeof(mix)){.is_fs = s.is_fs, .pause_ms = 100 + below(1500)};
