@@ -103,8 +103,8 @@ struct import_lookup {
     uint64_t requested_ns;
     enum meta_sought sought;
     bool known; /* the namespace has the name, and removes it if the store has lost it */
-    /* A listing has imported names during this lookup. It may have added this name from an older state of the store, so
-     * a lookup that finds nothing must remove the name. */
+    /* A listing or an earlier lookup imports names during this lookup. It may add this name from an older state of the
+     * store, so a lookup that finds nothing must remove the name. */
     bool overtaken;
     bool head_only;    /* the HEAD's result decides whether to check for keys below the name */
     bool alone;        /* no directory of the same name is expected beside the object */

@@ -540,6 +540,17 @@ static struct import_lookup *lookup_find(const struct import_directory *d, struc
     return NULL;
 }
 
+/* Returns whether the namespace may soon get the name from a request that has been sent already. */
+static bool may_be_imported(const struct import_directory *d, struct text name)
+{
+    list_for_each (e, &d->lookups) {
+        const struct import_lookup *k = list_entry(e, struct import_lookup, link);
+        if (k->of_prefix || text_equal(name_of(k), name))
+            return true;
+    }
+    return d->listing && d->listing->importing;
+}
+
 void import_lookup_name(struct import_directory *d, struct master_import_wait *w, bool by_preview)
 {
     if (by_preview && d->previewing)
@@ -550,13 +561,14 @@ void import_lookup_name(struct import_directory *d, struct master_import_wait *w
         list_push_back(&k->waits, &w->link);
         return;
     }
+    const bool overtaken = may_be_imported(d, w->name);
     k = import_lookup_new(d, w->name);
     if (!k) {
         import_wait_end(w, -ENOMEM);
         return import_idle(d);
     }
     k->known = w->known;
-    k->overtaken = d->listing && d->listing->importing;
+    k->overtaken = overtaken;
     k->sought = import_name_is_beside(w->name) ? SOUGHT_ANY : w->sought;
     k->head_only = k->sought != SOUGHT_ANY;
     k->alone = import_has_unique_names(d);

@@ -165,6 +165,24 @@ TEST(an_older_listing_does_not_overrule_a_look_up)
     }
 }
 
+TEST(an_older_listing_of_a_prefix_does_not_overrule_a_look_up)
+{
+    world_begin((struct setting){.staleness_s = 1});
+    bucket_fill("wide", 1500);
+    act(STAT, "wide/f00000");
+    bucket.page_ms = 3000;
+    struct program *globber = &world.programs[1];
+    begin_act(globber, GLOB, key_find("wide/f00060"));
+    globber->directory = world.programs->directory;
+    sim_pass(100);
+    key_change(key_find("wide/f00060"), false);
+    sim_pass(2000);
+    begin_act(world.programs, STAT, key_find("wide/f00060"));
+    world.programs->directory = globber->directory;
+    world_settle();
+    ck_assert_str_eq(world_end(), "");
+}
+
 TEST(a_listing_may_outlast_the_deadline_and_max_staleness)
 {
     ck_assert_str_eq(long_listing(), "");
