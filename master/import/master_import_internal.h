@@ -60,6 +60,7 @@ struct listing {
     bool in_flat_tree;      /* one recursive page had the keys of the directory and of its subdirectories */
     uint64_t oldest_ns;     /* a cached page must have been requested at this time or later */
     bool forgets;           /* the listing requests no pages, and only removes names */
+    bool has_lost_name;     /* a lookup has removed a name meanwhile, so equal counts do not prove equal names */
     bool failed;
     int error;
     struct ufs_cursor cursor;

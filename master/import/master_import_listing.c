@@ -454,6 +454,8 @@ static void listing_pump(struct listing *l)
         return;
     struct master_import_batch *b = list_entry(e, struct master_import_batch, link);
     b->guess = l->guess;
+    if (l->has_lost_name)
+        b->total = UINT64_MAX; /* makes the namespace ask for a sweep */
     b->changes = l->reports_changes ? &l->changes : NULL;
     l->importing = true;
     list_for_each (each, &l->of->lookups)

@@ -122,6 +122,8 @@ static int lookup_remove(struct import_lookup *k)
     b->lookup = k;
     k->other = true;
     k->of->removed_ns = clock_ns();
+    if (k->of->listing)
+        k->of->listing->has_lost_name |= k->known || import_seen_has(&k->of->listing->seen, name_of(k));
     import_batch_close(b);
     import_batch_give(b);
     return 0;

@@ -576,6 +576,12 @@ TEST_TIMEOUT(random_programs_get_right_responses_while_names_are_forgotten, 600)
     ck_assert(forgotten || getenv("SEED"));
 }
 
+/* The listing lacks one known name, and has another that a look-up removes meanwhile. So the counts are equal. */
+TEST_TIMEOUT(a_listing_removes_a_deleted_name_while_a_look_up_removes_another, 60)
+{
+    ck_assert_str_eq(random_run(346, true), "");
+}
+
 /* ---- mutants ---- */
 
 static const char *some_seeds(void)
