@@ -259,6 +259,7 @@ struct meta {
         uint32_t block;
     } moves[MOVES_MAX]; /* blocks that are being moved off a full worker: meta_move.h */
     struct hold_wait hold_waits[HOLD_WAITS_MAX];
+    uint64_t patched_ns[1024]; /* by a hash of the inode: the last change of an unsaved file that was no append */
     struct meta_lease_lock leases;
     uint64_t write_queue_positions; /* the last queue position that a waiting writer got */
     /* No delegation is granted until this time, because a request waits for all to end. */

@@ -164,8 +164,8 @@ struct client_overwrites {
     uint64_t requested_ns;     /* `reported` was true at this time or later */
     uint64_t noticed_ns;
     enum { OVERWRITE_NO, OVERWRITE_WANTED, OVERWRITE_REQUESTED, OVERWRITE_ALLOWED } ours;
-    /* The file was finalized under a delegation. Its layout then has no count of overwrites, but we still tell the
-     * master before we overwrite its bytes. */
+    /* The file was finalized under a delegation, or an early upload may read it. Its layout may have no count of
+     * overwrites, but we still tell the master before we overwrite its bytes. */
     bool finalized;
     bool inlined; /* we have overwritten inline content, and not committed it */
 };

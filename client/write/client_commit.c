@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "attachment/early_upload.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/log.h"
@@ -267,6 +268,9 @@ static void commit_send(struct commit *c, struct msg_write_commit *q, struct cur
     q->finalize = c->all ? client_finalize_of_commit(in, finalizer) : 0;
     q->valid |= c->closing ? COMMIT_CLOSE : 0;
     client_head(in, &q->head);
+    q->head.flags |= in->writer->patched ? 0 : OP_ONLY_APPENDED;
+    /* An upload may now read the file. So it must learn of an overwrite, even if we die before our next commit. */
+    in->overwrites.finalized |= q->size >= early_upload_start(0) && client_writes_to_bucket(in);
     client_master_call(in->cv, &c->call, MSG_write_commit, true, false, msg_write_commit_desc(), q,
                        clock_ns() + in->cv->options.timeout_ms * NS_PER_MS, on_commit);
     if (finalizer)

@@ -59,6 +59,7 @@ static bool allocate_begin(struct client_io *io)
     if (io->error)
         return true;
     in->writer->grant_handle = q->file->handle;
+    in->writer->patched = true;
     io->position = q->offset;
     io->end = q->offset + q->size;
     if (in->layout.flags & LAYOUT_READ_ONLY)

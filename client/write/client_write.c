@@ -108,6 +108,7 @@ static int place_write(struct client_io *io)
         client_note_written(in, at, at + q->value.n, -EFBIG);
         return -EFBIG;
     }
+    in->writer->patched |= at < max(in->pending.size_next, (uint64_t)in->layout.size);
     io->position = at;
     io->end = at + q->value.n;
     in->pending.size_next = max(in->pending.size_next, io->end);

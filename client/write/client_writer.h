@@ -24,6 +24,7 @@
 
 #include "base/bound.h"
 #include "client/write/client_write.h"
+#include "wire/objects.h"
 
 /* The state of the inode's write lease: client_write_lease.c. */
 struct client_write_lease {
@@ -132,6 +133,7 @@ struct client_writer {
     uint64_t commit_generation, dirty_since_ns;
     uint64_t committed_size;        /* the size in the last commit that was sent */
     bool preallocated;              /* fallocate has extended the file since it was opened for writing */
+    bool patched;                   /* since then, a change was no append: see OP_ONLY_APPENDED */
     struct curvine_file *finalizer; /* the file that the commit in flight finalizes; may be NULL */
     bool loss_unreported;           /* a dead daemon may have lost writes, and the master has yet to get COMMIT_LOST */
     uint64_t closed_handle;         /* the handle that a commit has closed, so its RELEASE sends no separate close */
@@ -167,6 +169,12 @@ void client_touch_earlier(struct client_inode *in, const struct rec_layout *l);
 void client_writer_check(const struct client_inode *in);                /* asserts the invariants */
 bool client_write_idle(const struct client_inode *in, uint64_t before); /* all writes below that sequence have ended */
 void client_dirty(struct client_inode *in);                             /* notes a change that needs a commit */
+
+static inline bool client_writes_to_bucket(const struct client_inode *in)
+{
+    return !list_empty(&in->open_files) &&
+           list_entry(in->open_files.next, struct curvine_file, link)->saves.flags & ATTR_IN_BUCKET;
+}
 
 /* ---- client_track.c ---- */
 

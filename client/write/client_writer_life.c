@@ -9,7 +9,6 @@
 #include "base/error.h"
 #include "client/write/client_writer.h"
 #include "wire/delegation.h"
-#include "wire/objects.h"
 
 #define COMMIT_AFTER_MS 1000
 
@@ -69,6 +68,7 @@ void client_writer_open(struct client_inode *in, struct curvine_file *f, struct 
         client_extents_end_grants(in); /* the master drops grants when the last writer closes */
         in->writer->committed_size = in->layout.size;
         in->writer->preallocated = false;
+        in->writer->patched &= client_writer_has_base(in);
     }
     if (finds_unguarded_writes(in, q)) {
         in->writer->base_unreported = true;
@@ -95,7 +95,7 @@ void client_writer_restore(struct client_inode *in, struct curvine_file *f, cons
         w->lease.end = 0;
         w->error_count = 1;
         w->error_reported = true;
-        w->touched_unknown = true;
+        w->touched_unknown = w->patched = true;
         in->coherent_version = 1;
     }
     if (!in->uid || (row->flags & O_ACCMODE) != O_RDONLY) {
@@ -152,9 +152,7 @@ void client_writer_reopened(struct client_inode *in)
  * file. */
 static bool has_new_part(const struct client_inode *in)
 {
-    if (in->layout.size < in->writer->committed_size + early_upload_start(0) || list_empty(&in->open_files))
-        return false;
-    return list_entry(in->open_files.next, struct curvine_file, link)->saves.flags & ATTR_IN_BUCKET;
+    return in->layout.size >= in->writer->committed_size + early_upload_start(0) && client_writes_to_bucket(in);
 }
 
 void client_writer_tick(struct client_inode *in, uint64_t now)

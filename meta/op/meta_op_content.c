@@ -278,6 +278,8 @@ static void grant_put(struct grant *g)
     if (i->attachment)
         attachment_written(u, i->attachment);
     writeback_written(u, i);
+    if (overwrites)
+        writeback_patched(u, i);
     writeback_unfinalize(u, i, u->q->message.write_grant.handle, overwrites);
     put_inode(u, i);
     put_op(u, REDO_write_grant, i->id, u->q->message.write_grant.first_block, i->epoch);

@@ -368,8 +368,10 @@ void truncation_put(struct run *u, struct meta_inode *i, struct truncation *c, u
             i->flags &= ~(uint32_t)(INODE_HAS_EXTENTS | INODE_COUNTED);
         handle_end_grants(&u->m->sessions, i->id, 0);
     }
-    if (shrinks)
+    if (shrinks) {
         i->overwrites++;
+        writeback_patched(u, i);
+    }
     u->m->now.bytes += c->size - i->size;
     i->size = c->size;
     eviction_resized(u, i);

@@ -33,6 +33,8 @@ void writeback_made(struct run *u, struct meta_inode *i, struct text name);
 void writeback_written(struct run *u, struct meta_inode *i); /* `i` already has its new size */
 /* Call this after writeback_written() for a commit, which a close may follow. */
 void writeback_committed(struct run *u, struct meta_inode *i, bool preallocated);
+/* Notes that existing bytes of the file may change. It does nothing for a file that has no unsaved changes yet. */
+void writeback_patched(struct run *u, const struct meta_inode *i);
 /* Records whether the file has a failed write that no program has repeated. Call this after writeback_written(). */
 void writeback_failed(struct run *u, struct meta_inode *i, bool failed);
 /* `changed` is a set of enum writeback_change. */

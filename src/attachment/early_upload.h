@@ -7,6 +7,7 @@
  *   size.
  * - A task with an upload id and without WRITEBACK_AGAIN follows an early attempt of the same worker. So the object is
  *   not complete, and nobody has replaced that worker's parts.
+ * - The worker compares the uploaded parts with the file, unless the leader knows that the file was only appended to.
  */
 #pragma once
 
@@ -14,6 +15,10 @@
 
 #include "base/bound.h"
 #include "base/cleanup.h"
+
+/* A bit of op_head.flags in a write_commit: each write since the writer opened the file began at or after the end of
+ * all earlier ones. So the committed bytes are final. A client of 0.7 never sets the bit, and a master ignores it. */
+#define OP_ONLY_APPENDED (1u << 19)
 
 #define EARLY_PART_BYTES (UINT64_C(16) << 20) /* the default of part_size */
 /* A large file is uploaded in several attempts while it is still written. The first attempt is kept short, since it may

@@ -621,10 +621,11 @@ static int take_part(struct ufs_op *op, const struct ufs_part *part)
     if (!planned || doubtful || planned->size != part->size || *planned->etag || !*part->etag)
         return 0;
     *planned = *part;
-    const struct ufs_part *trusted = !up->compare ? part : up->share_bytes ? next_to_compare(run) : NULL;
+    const bool compares = up->compare && !up->only_grew;
+    const struct ufs_part *trusted = !compares ? part : up->share_bytes ? next_to_compare(run) : NULL;
     if (trusted)
         keep_part(up, trusted);
-    return up->compare ? buf_append(&run->doubted, &(uint32_t){part->number - 1}, sizeof(uint32_t)) : 0;
+    return compares ? buf_append(&run->doubted, &(uint32_t){part->number - 1}, sizeof(uint32_t)) : 0;
 }
 
 static void on_parts_listed(struct ufs_op *op)

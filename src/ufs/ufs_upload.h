@@ -61,6 +61,7 @@ struct ufs_upload {
      * part in the store is then kept only if its ETag is the MD5 of those bytes. With share_bytes set, only the last
      * part is compared, and a difference gives -CV_SOURCE_CHANGED. */
     struct ufs_source *compare;
+    bool only_grew; /* with `compare`: the source was only appended to, so a part of the right size is not compared */
     /* A cache of the hashes of parts that we have sent. With it, a resumed upload checks a part against the source
      * without computing an MD5. The upload adds the parts that it sends. May be NULL. */
     struct ufs_sent *sent;

@@ -244,6 +244,7 @@ static void write_file(struct task *t, struct ufs *u)
         up->source = t->file ? &t->source : ufs_memory_source_init(&t->memory, t->what.data.p);
         up->unchanged = task_is_unchanged;
         up->compare = !t->began_early ? NULL : t->file ? &t->unpaced : up->source;
+        up->only_grew = t->what.flags & WRITEBACK_ONLY_GREW;
         up->sent = t->began_early ? &t->tasks->sent : NULL;
         up->share_bytes = t->what.flags & WRITEBACK_EARLY ? up->size : 0;
     }

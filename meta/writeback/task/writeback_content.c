@@ -208,6 +208,7 @@ int writeback_task_append(struct writeback_item *t, struct rec_writeback_task *t
     } else if (r == 0 && writes && S_ISREG(i->mode)) {
         task->size =
             task->flags & WRITEBACK_EARLY ? min(i->size, early_upload_end(t->row.done_bytes, false)) : version->size;
+        task->flags |= writeback_was_only_appended(t) ? WRITEBACK_ONLY_GREW : 0;
         r = writeback_fits_task(i) ? read_whole_content(t, task, content) : read_blocks(t, task, &written);
     }
     return r < 0 ? r : rec_writeback_task_append(list, task) ?: left_out;

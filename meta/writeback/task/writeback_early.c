@@ -4,8 +4,12 @@
  *
  * An *early* step is an upload whose stamp (the version of the file's content) is 0, which no real content has. Its
  * attempts add parts and never complete the upload, so they need no pause of the writers and no copy-on-write. An
- * ordinary upload to the same key takes over the step, and gives it the file's stamp. The worker then reads the whole
- * file, and keeps only those parts whose MD5 matches the file's bytes. Any other step aborts the early upload.
+ * ordinary upload to the same key takes over the step, and gives it the file's stamp. Any other step aborts the early
+ * upload.
+ *
+ * If the file was only appended to, the parts stay as they are, so each byte is read once. Otherwise the worker reads
+ * the whole file again, and keeps only the parts that match it. The leader keeps the other changes in a small table in
+ * its memory. After a failover, or if two files share a slot, it assumes such a change.
  *
  * S3 takes an object's metadata with the first request. Only a copy could change it, and a versioned bucket would keep
  * both objects. So the object keeps the modification time that the file had at the first request, and the step is
@@ -60,8 +64,28 @@ static bool has_unwritten_space(const struct writeback_item *t)
     return content_allocated(&t->inode) + HOLES_MAX < t->inode.size;
 }
 
+static uint64_t *patched_ns_of(struct meta *m, uint64_t inode)
+{
+    return &m->patched_ns[hash_u64(inode) % array_size(m->patched_ns)];
+}
+
+void writeback_patched(struct run *u, const struct meta_inode *i)
+{
+    if (i->writeback_due_ns && !(i->writeback_flags & MARK_SAVED))
+        *patched_ns_of(u->m, i->id) = u->now_ns;
+}
+
+/* The time before the step counts too: a writer that has announced one overwrite makes further ones silently. */
+bool writeback_was_only_appended(const struct writeback_item *t)
+{
+    struct meta *m = t->u->m;
+    return max(*patched_ns_of(m, t->inode.id), m->inherited_ns) < min(t->inode.writeback_since_ns, t->row.begun_ns);
+}
+
 void writeback_committed(struct run *u, struct meta_inode *i, bool preallocated)
 {
+    if (!(u->q->message.head.flags & OP_ONLY_APPENDED))
+        writeback_patched(u, i);
     if (preallocated)
         handle_for_each (h, &u->m->sessions, i->id)
             h->preallocated |= handle_writes(h);

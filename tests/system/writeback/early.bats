@@ -114,6 +114,57 @@ arrives() {
     parts_sent 8
 }
 
+# A second read would find the damage, and fail or send it.
+reads_once() { # OPTION...
+    begin "$@"
+    echo damage | dd of="$(find c/worker/files -type f -size +14M | grep .)" bs=1 seek=6000000 conv=notrunc status=none
+    finish
+    parts_sent 6
+}
+
+@test "the parts of a file that was only appended to are read once" {
+    reads_once --mode fs
+}
+
+@test "with --rw, the parts of a file that was only appended to are read once, too" {
+    reads_once --rw
+}
+
+# The writer does not close its file in between.
+changes_uploaded_part() { # PYTHON
+    far_start
+    open_file --mode fs
+    python3 - "$1" "$s3_data/data" <<'END'
+import ctypes, glob, os, sys, time
+data, files = open("file", "rb").read(), [os.open(name, os.O_RDWR | os.O_CREAT, 0o644) for name in ("m/changed", "wanted")]
+for fd in files:
+    os.write(fd, data[:16 << 20])
+deadline = time.monotonic() + 30
+while len(glob.glob(sys.argv[2] + "/.sgwtmp/multipart/*/*/[0-9]")) < 3:
+    assert time.monotonic() < deadline
+    time.sleep(0.05)
+for fd in files:
+    exec(sys.argv[1])
+    os.pwrite(fd, data[16 << 20:], 16 << 20)
+    os.close(fd)
+END
+    c sync flush :/s
+    cmp wanted "$s3_data/data/changed"
+}
+
+@test "a part that its writer overwrites travels again" {
+    changes_uploaded_part 'os.pwrite(fd, b"header", 6000000)'
+    parts_sent 7
+}
+
+@test "a part in which its writer punches a hole travels again" {
+    changes_uploaded_part 'assert not ctypes.CDLL(None).fallocate64(fd, 3, ctypes.c_int64(6 << 20), ctypes.c_int64(4096))'
+}
+
+@test "a part that its writer truncates and appends again travels again" {
+    changes_uploaded_part 'os.ftruncate(fd, 14 << 20); os.pwrite(fd, data[:2 << 20], 14 << 20)'
+}
+
 @test "an upload that the bucket has lost between two attempts begins again" {
     begin --mode fs
     rm -r "$s3_data"/data/.sgwtmp/multipart/*

@@ -12,6 +12,7 @@
 
 #include "meta/attachment/meta_changes.h"
 #include "meta/writeback/writeback_item.h"
+#include "attachment/early_upload.h"
 #include "tests/unit/meta/meta_rig.h"
 #include "wire/check.h"
 
@@ -67,6 +68,10 @@ struct world {
     struct thing bucket[THINGS], names[THINGS];
     struct thing removed[1024]; /* the latest first: a closed generation may still upload them */
     struct task tasks[TASKS], old_reports[TASKS];
+    struct early_upload {
+        uint64_t tag, size;
+        uint32_t blocks[2];
+    } early[64]; /* by tag: what the first attempt has sent */
     struct call calls[3];
     bool renames;                                             /* the store does, like a directory */
     bool (*refuses)(struct world *w, const struct task *t);   /* the bucket; NULL: it takes everything */
@@ -354,10 +359,11 @@ static void user_write(struct world *w, struct thing *t, uint32_t block)
     EXPECT(w, user_gets_grant(w, t, block) == 0, "write_grant: %s", cv_error_name(w->rig.q.error));
     rec_for_each (extent, e, &ANSWER(w, write_grant).layout.extents)
         rec_written_length_append(&lengths, &(struct rec_written_length){block, e.version, e.epoch, BLOCK});
+    const uint32_t flags = t->blocks[block] || t->blocks[1] ? 0 : OP_ONLY_APPENDED;
     t->blocks[block] = ++w->next_block;
     TRACE("write %" PRIu64 " block %u: %x", t->inode, block, t->blocks[block]);
-    DO(w, write_commit, .inode = t->inode, .handle = t->handle, .valid = COMMIT_SIZE | COMMIT_LENGTHS,
-       .size = size_of(t), .lengths = wire_list_of(&lengths, 1));
+    DO(w, write_commit, .head.flags = flags, .inode = t->inode, .handle = t->handle,
+       .valid = COMMIT_SIZE | COMMIT_LENGTHS, .size = size_of(t), .lengths = wire_list_of(&lengths, 1));
 }
 
 static inline void user_write_inline(struct world *w, struct thing *t, uint32_t number)
@@ -490,6 +496,17 @@ static void list_renamed(struct world *w)
     w->rig.q = answered;
 }
 
+/* With WRITEBACK_ONLY_GREW, the worker keeps the parts of earlier attempts without reading them again. */
+static void check_early_parts(struct world *w, const struct task *t, uint64_t size)
+{
+    struct early_upload *sent = &w->early[t->object.tag / 2 % array_size(w->early)];
+    if (sent->tag == t->object.tag && t->flags & WRITEBACK_ONLY_GREW)
+        for (uint64_t b = 0; (b + 1) * BLOCK <= min(size, sent->size); b++)
+            EXPECT(w, sent->blocks[b] == t->object.blocks[b], "'%.96s' keeps an old part", t->object.key);
+    if (sent->tag != t->object.tag && t->flags & WRITEBACK_EARLY)
+        *sent = (struct early_upload){t->object.tag, size, {t->object.blocks[0], t->object.blocks[1]}};
+}
+
 static void worker_take(struct world *w, uint32_t slots)
 {
     uint32_t unused = 0;
@@ -536,6 +553,7 @@ static void worker_take(struct world *w, uint32_t slots)
         }
         for (uint32_t b = 0; b < 2 && given.step == WRITEBACK_UPLOAD; b++) /* it may have grown since its seal */
             t->object.blocks[b] = given.size > (uint64_t)b * BLOCK ? t->object.blocks[b] : 0;
+        check_early_parts(w, t, given.size);
     }
     list_renamed(w);
 }
