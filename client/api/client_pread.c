@@ -162,7 +162,7 @@ static int64_t read_pieces(struct curvine_file *f, uint64_t offset, uint32_t len
     int r = 0;
     pthread_rwlock_rdlock(&in->lock);
     uint64_t size = in->layout.size, end = offset < size ? min(offset + length, size) : offset;
-    if (offset + length > size && in->pending.gathered_end > size)
+    if (client_reaches_buffers(in, offset + length))
         r = -EAGAIN;
     if (in->layout.next_known && offset < end && (end - 1) >> in->layout.shift >= in->layout.known_end)
         r = -EAGAIN;

@@ -70,7 +70,7 @@ static bool uses_content(const struct curvine_request *q)
 static void read_or_seek(struct client_io *io)
 {
     const struct curvine_request *q = io->request;
-    bool reaches = q->op == CURVINE_SEEK || q->offset + q->length > io->inode->layout.size;
+    bool reaches = q->op == CURVINE_SEEK || client_reaches_buffers(io->inode, q->offset + q->length);
     if (reaches && client_writer_holds_reader(io, read_or_seek))
         return;
     if (q->op == CURVINE_READ)

@@ -217,6 +217,14 @@ static inline uint64_t client_size(const struct client_inode *in)
     return max(gathered, (uint64_t)in->layout.size);
 }
 
+/* Returns whether a read up to `end` may reach buffered writes. Those lie either beyond the size, or in a hole below
+ * it. The loop, or any thread with the inode's lock. */
+static inline bool client_reaches_buffers(const struct client_inode *in, uint64_t end)
+{
+    const uint64_t gathered = in->pending.gathered_end, size = in->layout.size;
+    return gathered && (gathered <= size || end > size);
+}
+
 void client_tick_start(struct curvine *cv);
 
 /* ---- client_io.c ---- */

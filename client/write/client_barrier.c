@@ -80,7 +80,9 @@ void client_barrier_ended(struct client_call *call)
 /* Applies a truncation, which ends all grants. If l is NULL or has no block size, the layout is fetched again. */
 void client_truncated(struct client_inode *in, const struct curvine_attr *attr, const struct rec_layout *l)
 {
-    if (attr->size <= in->layout.size) /* forget lost buffers, since their bytes lay beyond the new size */
+    in->writer->gather.lost_below_size &= attr->size != 0;
+    /* Forget lost buffers whose bytes lay beyond the new size. */
+    if (attr->size <= in->layout.size && !in->writer->gather.lost_below_size)
         list_for_each (e, &in->open_files)
             list_entry(e, struct curvine_file, link)->gather_error = 0;
     in->overwrites.here += attr->size < client_size(in);

@@ -11,6 +11,10 @@
  * workers are nearly full, so that ENOSPC comes from the write that does not fit. Nearly full means less than 128 MiB,
  * or than a fifth of a larger fuse.memory_bytes. Data that can be evicted counts as free.
  *
+ * A program may first set the size of its file, and then write it in order, as safetensors does. Those writes *fill the
+ * last hole*, and are buffered too. A crash loses the bytes beyond a block's committed length in the same way. Their
+ * buffers have io.in_place, and are never queued together with appends.
+ *
  * Each buffer is a WRITE in its inode's list of writes. So whatever waits for earlier writes waits for buffers, too.
  *
  * For a large write the control loop only reserves the place. The caller or a data loop copies and checksums the data.
@@ -32,6 +36,7 @@
 #define FIRST_BYTES  (32u << 10)
 #define HOLD_NS      (100 * NS_PER_MS)
 #define AGAIN_NS     NS_PER_S
+#define SIZED_BYTES  (4u << 20) /* in a smaller file, only appends are buffered */
 
 struct buffer {
     struct client_io io; /* io.position: the first byte that is not sent yet */
@@ -69,6 +74,28 @@ static struct buffer *first_buffer(const struct client_gather *g)
 static struct buffer *last_buffer(const struct client_gather *g)
 {
     return g->count ? list_entry(g->buffers.prev, struct buffer, link) : NULL;
+}
+
+static bool fills_hole(const struct client_gather *g)
+{
+    return g->count && first_buffer(g)->io.in_place;
+}
+
+/* Returns the offset of the first buffered byte that the workers have not acknowledged. */
+static uint64_t unsent_from(const struct client_inode *in)
+{
+    const struct buffer *b = first_buffer(&in->writer->gather);
+    return b && b->io.in_place ? max(b->start, b->io.reached) : in->layout.size;
+}
+
+bool client_gather_is_overtaken(const struct client_inode *in, const struct msg_write_grant_response *a)
+{
+    if (!fills_hole(&in->writer->gather))
+        return in->writer->gather.count && a->attr.size > in->layout.size;
+    rec_for_each (extent, e, &a->layout.extents)
+        if (e.valid_length && ((uint64_t)e.block << in->layout.shift) + e.valid_length > unsent_from(in))
+            return true;
+    return a->attr.size != in->layout.size;
 }
 
 /* ---- ending ---- */
@@ -115,10 +142,12 @@ void client_gather_drop(struct client_inode *in, int error)
     if (!in->pending.gathered_end)
         return;
     if (error) {
-        log_warn(error, "the last %llu bytes written to inode %llu are lost",
-                 (unsigned long long)(client_size(in) - in->layout.size), (unsigned long long)in->inode);
+        const uint64_t from = unsent_from(in), to = max(from, (uint64_t)in->pending.gathered_end);
+        log_warn(error, "the last %llu bytes written to inode %llu are lost", (unsigned long long)(to - from),
+                 (unsigned long long)in->inode);
         client_error(in, error);
-        client_note_written(in, in->layout.size, client_size(in), error);
+        client_note_written(in, from, to, error);
+        g->lost_below_size |= fills_hole(g);
         g->file->gather_error = error;
     }
     in->pending.gathered_end = 0;
@@ -149,7 +178,7 @@ static bool truncates_gathered(const struct client_inode *in)
 {
     list_for_each (e, &in->writer->barriers) {
         const struct curvine_request *q = container_of(e, struct client_call, lead.link)->request;
-        bool shrinks = q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE && q->size <= in->layout.size;
+        bool shrinks = q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE && q->size <= unsent_from(in);
         if (q->op != CURVINE_OPEN && !shrinks)
             return false;
     }
@@ -281,7 +310,7 @@ void client_gather_push(struct client_inode *in)
 
 static void note_if_whole_file(struct client_gather *g)
 {
-    first_buffer(g)->io.whole = g->count == 1 && first_buffer(g)->start == 0;
+    first_buffer(g)->io.whole = g->count == 1 && first_buffer(g)->start == 0 && !fills_hole(g);
 }
 
 void client_gather_flush(struct client_io *io)
@@ -320,6 +349,25 @@ void client_gather_tick(struct client_inode *in, uint64_t now_ns)
 
 /* ---- accepting writes ---- */
 
+/* Returns whether the write begins where the file's data ends, and either appends or stays within the last hole. */
+static bool continues_data(const struct client_io *io)
+{
+    const struct client_inode *in = io->inode;
+    const struct client_gather *g = &in->writer->gather;
+    if (io->end > in->layout.size)
+        return io->position == client_size(in) && !fills_hole(g);
+    if (in->layout.size < SIZED_BYTES || in->layout.base_bytes || in->layout.next_known)
+        return false;
+    if (g->count)
+        return fills_hole(g) && io->position == in->pending.gathered_end;
+    for (uint32_t n = in->layout.extent_count; n--;) {
+        const struct client_extent *e = &in->layout.extents[n];
+        if (e->valid)
+            return io->position == ((uint64_t)e->block << in->layout.shift) + e->valid;
+    }
+    return io->position == 0;
+}
+
 /* Returns whether a write may be buffered. Above all, nobody else may write the file or wait for the bytes, and the
  * write must leave no gap. */
 static bool may_gather(const struct client_io *io)
@@ -332,7 +380,7 @@ static bool may_gather(const struct client_io *io)
     bool plain = !has_append && !(q->file->flags & (O_DSYNC | O_DIRECT)) && q->value.n <= BUFFER_BYTES;
     bool alone = in->writer->lease.end == UINT64_MAX && !(in->layout.flags & LAYOUT_SHARED) && !in->had_locks;
     bool next = io->order.prev == (g->count ? &last_buffer(g)->io.order : &in->pending.writes) &&
-                io->order.next == &in->pending.writes && io->position == client_size(in);
+                io->order.next == &in->pending.writes && continues_data(io);
     return in->cv->options.features & CURVINE_GATHER_WRITES && plain && alone && next && !in->layout.inline_data &&
            !g->failed && (!g->count || g->file == q->file) && client_space_is_ample(in->cv);
 }
@@ -418,6 +466,7 @@ static void buffer_link(struct buffer *b, struct client_io *io)
                                .started = true,
                                .grows = true,
                                .gathered = true,
+                               .in_place = io->position < in->layout.size,
                                .slot = b->slot.memory ? &b->slot : NULL};
     b->timeout_ns = (io->request->timeout_ms ? io->request->timeout_ms : in->cv->options.timeout_ms) * NS_PER_MS;
     loop_timer_init(&b->io.timer, on_deadline);

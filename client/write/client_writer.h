@@ -46,6 +46,7 @@ struct client_gather {
     bool failed;               /* sending the first buffer has failed */
     uint32_t round;            /* counts how often the stream of pieces has restarted: client_stream.c */
     bool cautious;             /* no piece has succeeded since the stream restarted, so none is pipelined */
+    bool lost_below_size;      /* buffers that filled a hole were lost, and the file has not been emptied since */
     bool last_try;             /* the file is being released, so a buffer that fails is not retried */
 };
 
@@ -283,6 +284,8 @@ void client_gather_push(struct client_inode *in); /* sends all buffers */
 void client_gather_flush(struct client_io *io);   /* sends all buffers, before a FLUSH, FSYNC or RELEASE */
 /* Returns true if buffered writes precede io. They are then being sent, and io waits in `where`. */
 bool client_gather_waits(struct client_io *io, struct list *where, void (*resume)(struct client_io *));
+/* Returns whether a grant shows that another host has written where the buffered bytes belong. */
+bool client_gather_is_overtaken(const struct client_inode *in, const struct msg_write_grant_response *a);
 /* Discards the buffers. error 0: the data is obsolete, not lost. */
 void client_gather_drop(struct client_inode *in, int error);
 void client_gather_tick(struct client_inode *in, uint64_t now_ns);

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "attachment/special_name.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/io_order.h"
@@ -48,11 +49,21 @@ static bool appends_directly(uint32_t flags)
     return flags & O_APPEND && writes(flags);
 }
 
-/* Returns whether the handle bypasses the page cache because the file is empty and write-only; the next open would
- * drop its pages anyway. Set-id bits and capabilities need the kernel's usual path, which removes them. */
-static bool fills_directly(uint32_t flags, const struct curvine_attr *attr)
+/* Returns whether a new file comes from mkstemp() or the like, and is to be renamed. Such a file is opened for reading
+ * too, but is seldom read. It may be mapped, though. */
+static bool is_temporary(const struct cvfs_request *r, uint32_t flags)
 {
-    return (flags & O_ACCMODE) == O_WRONLY && !(flags & O_DIRECT) && attr->size == 0 &&
+    return r->in->opcode == FUSE_CREATE && flags & O_EXCL && writes(flags) &&
+           r->fs->features & CVFS_DIRECT_IO_ALLOW_MMAP &&
+           special_name_is(SPECIAL_TEMPORARY, (struct text){r->a.p, r->a.n});
+}
+
+/* Returns whether the handle bypasses the page cache because the file is empty and only written; the next open would
+ * drop its pages anyway. Set-id bits and capabilities need the kernel's usual path, which removes them. */
+static bool fills_directly(const struct cvfs_request *r, uint32_t flags)
+{
+    const struct curvine_attr *attr = &r->q.attr;
+    return ((flags & O_ACCMODE) == O_WRONLY || is_temporary(r, flags)) && !(flags & O_DIRECT) && attr->size == 0 &&
            !(attr->mode & (S_ISUID | S_ISGID)) && !(attr->flags & CURVINE_HAS_XATTR);
 }
 
@@ -148,7 +159,7 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
         return error;
     }
     cvfs_note_plain(fs, &r->q.attr, r->start_ns, r->q.lease_ms);
-    h->around_pages = appends_directly(flags) || fills_directly(flags, &r->q.attr) ||
+    h->around_pages = appends_directly(flags) || fills_directly(r, flags) ||
                       (fs->options->direct_io && !h->read_only) || cvfs_size_reads_directly(fs, &r->q.attr, flags);
     h->file = r->q.file;
     if (h->file && !h->read_only && cvfs_touched_ns(fs, h->inode) >= r->start_ns) {

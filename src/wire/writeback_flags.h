@@ -32,7 +32,7 @@ enum writeback_task_flag {
     WRITEBACK_CARRIED = 128,
     /* The file is too large for the cache, so a new temporary object is uploaded in segments (ufs/ufs_segments.h). */
     WRITEBACK_SEGMENTS = 1 << 20,
-    WRITEBACK_REPLACES = 1 << 21, /* the directory at the key is one that a user has removed or renamed */
+    WRITEBACK_REPLACES = 1 << 21,  /* the directory at the key is one that a user has removed or renamed */
     WRITEBACK_ONLY_GREW = 1 << 22, /* no byte of the file has changed since the step began, but some may be new */
 };
 

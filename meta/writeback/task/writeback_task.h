@@ -32,8 +32,8 @@ bool writeback_seems_temporary(struct text name);
 /* Do the file's size, name and store allow an upload before the close? */
 bool writeback_early_is_suited(const struct run *u, const struct meta_inode *i);
 bool writeback_early_only_grows(const struct writeback_item *t);
-int writeback_early_may_begin(const struct writeback_item *t);  /* 1 or 0 */
-bool writeback_early_has_grown(const struct writeback_item *t); /* Has the file grown enough for another attempt? */
+int writeback_early_may_begin(const struct writeback_item *t);    /* 1 or 0 */
+bool writeback_early_has_grown(const struct writeback_item *t);   /* Has the file grown enough for another attempt? */
 bool writeback_was_only_appended(const struct writeback_item *t); /* since the step began; false if not known */
 bool writeback_early_is_wasted(const struct writeback_item *t);
 void writeback_early_adopt(struct writeback_item *t); /* Turns the early step into an ordinary upload. Puts no row. */

@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# A mount gathers writes at the end of a file, and the worker keeps small files in bundles.
+# A mount gathers writes at the end of a file's data, and the worker keeps small files in bundles.
 # run-bats: 30 s
 load ../lib
 load ../own-cluster
@@ -18,11 +18,13 @@ freeze() { frozen=$1 && kill -STOP "$frozen"; }
 in_folder() { find "$CLUSTER/worker/$1" -type f | wc -l; }
 bundles_are_empty() { [ "$(du -sk "$CLUSTER/worker/bundles" | cut -f1)" -lt 100 ]; }
 
-# Write small to FILE, say so, and close it when there is a file "go". It stops PID right after the write.
+# Write small to FILE, say so, and close it when there is a file "go". It stops PID right after the write. SIZE is set first.
 writer() { # FILE [PID]
     exec python3 -c '
 import os, signal, sys, time
 f = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
+if "SIZE" in os.environ:
+    os.ftruncate(f, int(os.environ["SIZE"]))
 os.write(f, open("small", "rb").read())
 for pid in sys.argv[2:]:
     os.kill(int(pid), signal.SIGSTOP)
@@ -117,4 +119,49 @@ fill_cache() { # load|pin
     until_ok 20 grep -q 'closed\|Error' writer.log
     seq 3000 | cmp - "$B/f"
     grep 'Stale file handle' writer.log
+}
+
+@test "nor does it overwrite what another wrote into a file whose size was set first" {
+    hosts_up
+    frozen=$(daemon_of "${started[a]}")
+    SIZE=8000000 start writer writer "$A/f" "$frozen"
+    until_ok 10 grep -q written writer.log
+    seq 3000 | tee theirs | dd of="$B/f" conv=notrunc status=none
+    kill -CONT "$frozen"
+    touch go
+    until_ok 20 grep -q 'closed\|Error' writer.log
+    truncate -s 8000000 theirs
+    cmp theirs "$B/f"
+    grep 'Stale file handle' writer.log
+}
+
+@test "both ways of safetensors' save_file leave the right bytes, and a temporary file can be read and mapped" {
+    hosts_up
+    head -c 40000123 /dev/urandom >weights
+    python3 - "$A" <<'END'
+import mmap, os, sys
+from concurrent.futures import ThreadPoolExecutor
+data, top, chunk = open("weights", "rb").read(), sys.argv[1], 2 << 20
+fd = os.open(f"{top}/.tmp1", os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
+os.ftruncate(fd, len(data))
+with mmap.mmap(fd, 0) as mapped:
+    for at in range(0, len(data), 3000001):
+        assert mapped[at] == 0
+        os.write(fd, data[at:at + 3000001])
+        assert os.pread(fd, 100, at) == mapped[at:at + 100] == data[at:at + 100]
+os.rename(f"{top}/.tmp1", f"{top}/in-order")
+os.close(fd)
+
+padded = mmap.mmap(-1, -(-len(data) // chunk) * chunk)
+padded.write(data)
+fd = os.open(f"{top}/.tmp2", os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_DIRECT, 0o600)
+os.posix_fallocate(fd, 0, len(padded))
+os.pwrite(fd, memoryview(padded)[-chunk:], len(padded) - chunk)
+with ThreadPoolExecutor(16) as pool:
+    assert set(pool.map(lambda at: os.pwrite(fd, memoryview(padded)[at:at + chunk], at), range(0, len(padded) - chunk, chunk))) == {chunk}
+os.ftruncate(fd, len(data))
+os.rename(f"{top}/.tmp2", f"{top}/any-order")
+os.close(fd)
+END
+    for file in {"$A","$B"}/{in,any}-order; do cmp weights "$file"; done
 }

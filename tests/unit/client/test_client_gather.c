@@ -284,6 +284,61 @@ TEST(gathered_bytes_never_land_on_those_of_another_host_and_their_file_takes_no_
     end_file(cv, f);
 }
 
+static struct curvine_file *begin_sized(void)
+{
+    struct curvine_file *f = begin(O_RDWR, UINT32_MAX);
+    ck_ok(rig_truncate_file(cv, 0, sizeof(content)));
+    loop_call(cv->loop, stop_tick, cv);
+    return f;
+}
+
+TEST(writes_that_fill_a_sized_file_in_order_are_gathered_and_readers_see_them)
+{
+    struct curvine_file *f = begin_sized();
+    for (uint32_t at = 0; at < 100000; at += 1000)
+        ck_ok(put(f, at, 1000));
+    ck_assert_int_eq(worker->count[WRITES], 0);
+    ck_error(curvine_pread_nowait(f, got, 1000, 0), -EAGAIN);
+    memset(content + 100000, 0, sizeof(content) - 100000);
+    expect(f, content, sizeof(content));
+    ck_assert_int_eq(worker->wholes, 0);
+    refuse_writes(-EIO);
+    ck_error(put(f, 99999, 10), -EIO); /* an overwrite waits for the worker */
+    refuse_writes(0);
+    end_file(cv, f);
+}
+
+TEST(a_truncation_does_not_turn_unsent_bytes_of_a_sized_file_into_zeros)
+{
+    struct curvine_file *f = begin_sized();
+    struct curvine_request cut = {
+        .op = CURVINE_SETATTR, .file = f, .valid = CURVINE_SET_SIZE, .size = 10000, .timeout_ms = 200};
+    refuse_writes(-EIO);
+    ck_ok(put(f, 0, 10000));
+    ck_error(curvine_run(cv, &cut), -CV_DEADLINE);
+    accept_writes(f);
+    ck_ok(rig_truncate_file(cv, 0, 10000));
+    expect(f, content, 10000);
+    end_file(cv, f);
+}
+
+TEST(gathered_bytes_never_land_on_those_of_another_host_in_a_sized_file)
+{
+    struct curvine_file *f = begin_sized();
+    ck_ok(put(f, 0, 10000));
+    struct curvine *other = rig_client(&rig);
+    struct curvine_file *theirs = rig_open_file(other, 0, O_RDWR);
+    ck_assert_int_eq(curvine_pwrite(theirs, content + 1, 20000, 0), 20000);
+    ck_ok(curvine_file_close(theirs));
+    curvine_close(other);
+    ck_error(rig_flush(cv, f), -CV_STALE_EPOCH);
+    ck_ok(rig_truncate_file(cv, 0, 20000));
+    ck_error(curvine_file_close(f), -CV_STALE_EPOCH);
+    f = rig_open_file(cv, 0, O_RDONLY);
+    expect(f, content + 1, 20000);
+    end_file(cv, f);
+}
+
 TEST(nothing_is_gathered_near_a_full_worker_or_for_those_who_append_or_sync)
 {
     static const int flags[] = {0, O_APPEND, O_DSYNC, O_SYNC, O_DIRECT};
@@ -300,19 +355,24 @@ static void play(uint64_t seed)
     static uint8_t model[sizeof(content)];
     struct prng dice = {seed};
     struct curvine_file *files[2] = {begin(O_RDWR, UINT32_MAX)};
-    uint32_t size = 0;
+    uint32_t size = 0, end = 0; /* end: where the data ends */
     files[1] = rig_open_file(cv, 0, O_RDWR);
     for (int step = 0; step < 300; step++) {
         struct curvine_file *f = files[prng_below(&dice, 8) == 0];
         uint32_t what = prng_below(&dice, 20), n = 1 + prng_below(&dice, 1u << (8 + prng_below(&dice, 13)));
-        uint32_t at = what < 14 ? size : prng_below(&dice, size + 100);
+        uint32_t at = what < 14 ? end : prng_below(&dice, size + 100);
         if (what == 15 || at + n > sizeof(model)) {
             size = at % 2 ? size / 3 : 0;
             ck_ok(rig_truncate_file(cv, 0, size));
+            end = min(end, size);
+        } else if (what == 19 && size < 5 * MIB && step % 2) {
+            memset(model + size, 0, 5 * MIB - size);
+            ck_ok(rig_truncate_file(cv, 0, size = 5 * MIB));
         } else if (what <= 14) {
             memset(model + size, 0, max(at, size) - size);
             ck_assert_int_eq(curvine_pwrite(f, memcpy(model + at, content + step, n), n, at), n);
             size = max(size, at + n);
+            end = max(end, at + n);
         } else if (what == 16) {
             ck_ok(rig_flush(cv, f));
             ck_assert_uint_eq(rig.files[0].size, size);
