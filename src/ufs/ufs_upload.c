@@ -7,10 +7,11 @@
  *                    ^                     ^
  *      resumed:      +- gone, refused - LIST_PARTS
  *
- * Parts carry a CRC32 in place of an MD5 if the object has 64 MiB or more, and its parts have at most 16 MiB. To test
- * that the store checks CRCs, the first large upload begins with a part of one byte and a wrong CRC. The CRC follows
- * its part as a trailer, so a worker sends a new file while it reads it, and holds 1 MiB of each part. A worker
- * recognises the parts that it has sent by a hash that it keeps in memory. Other parts need an ETag that is their MD5.
+ * Parts of at most 16 MiB carry a CRC32 in place of an MD5 if the object has 64 MiB or more, or if the upload has begun
+ * while the source grew. To test that the store checks CRCs, the first such upload begins with a part of one byte and a
+ * wrong CRC. The CRC follows its part as a trailer, so a worker sends a new file while it reads it, and holds 1 MiB of
+ * each part. A worker recognises the parts that it has sent by a hash that it keeps in memory. Other parts need an ETag
+ * that is their MD5.
  *
  * The stat of the key avoids an upload that the condition would refuse, or that an earlier run has completed. The stat
  * of the base is for stores that copy parts without checking their source. If the store refuses parts for the key, the
@@ -154,7 +155,7 @@ static int take_part(struct ufs_op *op, const struct ufs_part *part);
 static enum ufs_part_check check_of(const struct ufs_upload_run *run)
 {
     const bool may = ufs_newest(run->op.ufs)->abilities & UFS_MAY_CHECK_CRC && !run->restarts && !run->up->sums;
-    return may && run->up->size >= CRC_BYTES_MIN ? UFS_PART_CRC : UFS_PART_MD5;
+    return may && (run->up->size >= CRC_BYTES_MIN || run->up->compare) ? UFS_PART_CRC : UFS_PART_MD5;
 }
 
 static void slot_write(struct slot *l, const struct ufs_write *w, void (*done)(struct ufs_op *))

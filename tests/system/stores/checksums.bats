@@ -67,20 +67,20 @@ parts() { # END: of the server's line
     [ "$(grep -c '^PUT .*partNumber=' proxy.log)" = $((PARTS + 2)) ]
 }
 
-@test "early parts are compared without an MD5, so they travel once whatever their ETags are" {
+@test "early parts carry a CRC and are compared without an MD5, so they travel once whatever their ETags are" {
     mock_start s3 --crc checks --opaque
     CV_TEST_BOUNDS=writeback_early_bytes=$PART attach --mode fs --param part_size=$PART
     head -c 27M /dev/urandom >file
     ls m # or the look-up of the new name would ask for a directory
     exec 7>m/file
     python3 -c 'import os; os.write(7, open("file", "rb").read(16 << 20))'
-    until_ok 30 eval '[ "$(parts "200 content-md5")" = 3 ]'
+    until_ok 30 eval '[ "$(parts "200 $CRC")" = 3 ]'
     for f in file m/file; do echo header | dd of=$f bs=1 seek=6000000 conv=notrunc status=none; done
     tail -c +$(((16 << 20) + 1)) file >&7
     exec 7>&-
     c sync flush :/s
     curl -sf "http://127.0.0.1:$s3_port/data/file" | cmp - file
-    [ "$(grep -c 'partNumber=2&' s3.log) $(parts content-md5)" = "2 7" ]
+    [ "$(grep -c 'partNumber=2&' s3.log) $(parts "200 $CRC") $(parts content-md5)" = "2 7 0" ]
     run ! grep prefix=file%2F s3.log # no look at the key asks for a directory
 }
 

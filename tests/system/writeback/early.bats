@@ -11,8 +11,9 @@ teardown() {
     end_started
 }
 
+# One more part tests whether the bucket checks a CRC.
 parts_sent() {
-    [ "$(grep -c '^PUT .*partNumber=' far.log)" = "$1" ]
+    [ "$(grep -c '^PUT .*partNumber=' far.log)" = $(($1 + 1)) ]
 }
 
 # Leaves m/file open in a process that writes what descriptor 7 gets.
@@ -68,9 +69,9 @@ overwrite() { # OFFSET
     parts_sent 6
 }
 
-# The first part waits, so the first attempt cannot end.
+# The second part waits, so the first attempt cannot end.
 sends_all_in_one_attempt() { # OPTION...
-    far_start --gate 'partNumber=1&' shut
+    far_start --gate 'partNumber=2&' shut
     open_file "$@"
     touch shut
     head -c 11M file >&7
@@ -196,7 +197,7 @@ END
     end_process "$(cv local status --dir c --json | jq -r '.[] | select(.daemon == "cv-worker") | .pid')"
     until_ok 30 worker_is_back
     finish
-    [ "$(grep -c '^PUT .*partNumber=1&' far.log) $(grep -c '^PUT .*partNumber=2&' far.log)" = "1 2" ]
+    [ "$(grep -c '^PUT .*partNumber=1&' far.log) $(grep -c '^PUT .*partNumber=2&' far.log)" = "2 2" ] # with the test of the CRC
 }
 
 @test "a renamed file leaves nothing under its old name" {
@@ -286,7 +287,7 @@ begins_after_deletion() { # KEY COMMAND...
     done
     cmp file "$s3_data/data/step/file"
     cmp file "$s3_data/data/rw/step/file"
-    parts_sent 4
+    parts_sent 5 # each attachment tests the CRC
 }
 
 # Writes the first part last. The small file shows that the workers have looked at the large one.
