@@ -120,6 +120,20 @@ void client_writer_restore(struct client_inode *in, struct curvine_file *f, cons
     }
 }
 
+/* Returns whether the file has grown by a part of an upload. A worker can upload only the committed parts of an open
+ * file. */
+static bool has_new_part(const struct client_inode *in)
+{
+    return in->layout.size >= in->writer->committed_size + early_upload_start(0) && client_writes_to_bucket(in);
+}
+
+/* The first parts are committed without waiting for the tick, since an upload needs three round trips to begin. */
+static bool starts_upload(const struct client_inode *in)
+{
+    return in->writer->committed_size < bound(writeback_early_bytes) && has_new_part(in) && client_inode_dirty(in) &&
+           !in->writer->full.spilling;
+}
+
 void client_writer_advance(struct client_inode *in)
 {
     client_writer_check(in);
@@ -128,7 +142,7 @@ void client_writer_advance(struct client_inode *in)
     if (in->writer->noted_dirty && !client_inode_uncommitted(in))
         client_files_note(in);
     client_io_wake(&in->writer->drain_waiting);
-    if (!list_empty(&in->writer->commit_waiting))
+    if (!list_empty(&in->writer->commit_waiting) || starts_upload(in))
         client_commit_start(in, 0);
     client_barriers_next(in);
     client_write_lease_advance(in);
@@ -146,13 +160,6 @@ void client_writer_reopened(struct client_inode *in)
     client_pieces_send(in);
     client_writer_advance(in);
     client_inode_unref(in);
-}
-
-/* Returns whether the file has grown by a part of an upload. A worker can upload only the committed parts of an open
- * file. */
-static bool has_new_part(const struct client_inode *in)
-{
-    return in->layout.size >= in->writer->committed_size + early_upload_start(0) && client_writes_to_bucket(in);
 }
 
 void client_writer_tick(struct client_inode *in, uint64_t now)
