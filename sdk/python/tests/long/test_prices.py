@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The table of prices in docs/internals/prices.md; `pytest -s` prints it. Each program runs on the bucket, and then by each way."""
+"""The tables of reads and writes in docs/internals/prices.md. GOLDEN=write writes them. Each program runs on the bucket, and then by each way."""
 import os
 import re
 import socket
@@ -16,6 +16,7 @@ import curvine
 from test_unchanged import CATALOG, TABLE
 
 ROOT = Path(__file__).resolve().parents[4]
+PAGE = ROOT / "docs/internals/prices.md"
 LIST = 12.5  # GETs, at the prices of S3. A HEAD costs one
 LOOK_UP = LIST + 1
 STALENESS_S = 6
@@ -39,23 +40,35 @@ if TOP != URL:
 """
 # How the objects are written, how they are read, and how many directories lie on the way to them.
 PROGRAMS = {
-    "cat": (FILES, "assert fs.open(TOP + '/a/b/d1/f7').read() == b'sample'", 4),
-    "ls": (FILES, "assert len(fs.ls(TOP + '/a/b/d1', detail=True)) == 20", 4),
-    "find": (FILES, "assert len(fs.find(TOP + '/a')) == 80", 7),
-    "epoch": (FILES, """import random
+    "one file": (FILES, "assert fs.open(TOP + '/a/b/d1/f7').read() == b'sample'", 4),
+    "one directory": (FILES, "assert len(fs.ls(TOP + '/a/b/d1', detail=True)) == 20", 4),
+    "a tree of 80 files": (FILES, "assert len(fs.find(TOP + '/a')) == 80", 7),
+    "a training epoch over those 80 files": (FILES, """import random
 for name in random.Random(1).sample(fs.find(TOP + '/a'), 80):
     assert fs.open(name).read() == b'sample'""", 7),
-    "pyarrow": (PARTS, """import pyarrow.parquet as pq
+    "pyarrow, 12 files": (PARTS, """import pyarrow.parquet as pq
 assert len(pq.read_table(TOP.removeprefix('s3://') + '/a/t', filesystem=fs)) == 60000""", 6),
-    "DuckDB": (PARTS, """import duckdb
+    "DuckDB, 12 files": (PARTS, """import duckdb
 db = duckdb.connect(config={'autoinstall_known_extensions': False, 'autoload_known_extensions': False})
 db.sql('set enable_progress_bar = false')
 if TOP == URL:
     db.register_filesystem(fs)
 assert db.sql(f"select count(*), max(n) from '{TOP}/a/t/*/*.parquet'").fetchall() == [(60000, 4999)]""", 6),
-    "Iceberg": (ICEBERG, MOUNTED_URLS + CATALOG + "assert len(catalog.load_table('a.t').scan().to_arrow()) == 20000", 5),
+    "an Iceberg scan": (ICEBERG, MOUNTED_URLS + CATALOG + "assert len(catalog.load_table('a.t').scan().to_arrow()) == 20000", 5),
 }
 END = "\nimport os; os._exit(0)"  # pyarrow often aborts in Python's shutdown
+
+
+def compare_row(table: str, name: str, *figures: str) -> None:
+    """The table is named by its first cell. Further cells of the row explain the figures, and stay."""
+    page = PAGE.read_text()
+    row = re.search(rf"(?m)^\| {table} \|.*\n(?:\|.*\n)*?\| {re.escape(name)} \|((?:[^|\n]*\|){{{len(figures)}}})", page)
+    assert row, f"{PAGE} has no row '{name}' in its table '{table}'"
+    found = "".join(f" {figure} |" for figure in figures)
+    if os.environ.get("GOLDEN") == "write":
+        PAGE.write_text(page[:row.start(1)] + found + page[row.end(1):])
+    else:
+        assert found == row[1], f"{table}, {name}: if the new price is right, run this test with GOLDEN=write"
 
 
 @pytest.fixture
@@ -93,7 +106,7 @@ def test_the_price_is_bounded(name, bucket, cluster, gateway, mounted, price, tm
     write, read, directories = PROGRAMS[name]
     path = f"/{bucket.name}"
     price(write)
-    direct, faults = price(read), []
+    direct, faults, tables = price(read), [], {"cold": [], "warm": [], "expired": []}
     for way in "gateway", "kept paths", "mount":
         curvine.attach(bucket.url, path, params=bucket.params | {"max_staleness": "1h"})
         how = {"top": str(mounted(path))} if way == "mount" else gateway if way == "gateway" else {"CURVINE_URLS": "s3"}
@@ -104,13 +117,17 @@ def test_the_price_is_bounded(name, bucket, cluster, gateway, mounted, price, tm
         began = time.monotonic()
         later = price(read, **how)
         periods = (time.monotonic() - began) // (0.8 * STALENESS_S) + 1  # on a slow machine
-        print(f"\n| {name} | {way} | {direct:g} | {cold:g} | {warm:g} | {later:g} |", end="")
+        for table, figure in ("cold", cold), ("warm", warm), ("expired", later if periods == 1 else None):
+            tables[table].append(figure)
         if cold > 2 * direct + directories * LOOK_UP or max(warm, later / periods) > direct:
             faults.append(way)
-        assert name in ("ls", "find") or curvine.cache_share(bucket.url).cached_bytes, f"{way} passes by the cache"
+        assert name in ("one directory", "a tree of 80 files") or curvine.cache_share(bucket.url).cached_bytes, f"{way} passes by the cache"
         if way != "mount":
             cluster.cv("umount", "--yes", f":{path}")
     assert not faults, f"each run is in {tmp_path}/requests"
+    for table, figures in tables.items():
+        if None not in figures:
+            compare_row(table, name, *(f"{figure:g}" for figure in [direct, *figures]))
 
 
 def test_scattered_files_of_a_large_directory(bucket, cluster, gateway, price):  # noqa: F811
@@ -123,7 +140,6 @@ def test_scattered_files_of_a_large_directory(bucket, cluster, gateway, price): 
     for way, how in ("gateway", gateway), ("kept paths", {"CURVINE_URLS": "s3"}):
         curvine.attach(bucket.url, f"/{bucket.name}", params=bucket.params | {"max_staleness": "1h"})
         cold, warm = price(read, **how), price(read, **how)
-        print(f"\n| 100 among 50,000 | {way} | {direct:g} | {cold:g} | {warm:g} |", end="")
         assert direct and 0 < cold <= 2 * direct + LOOK_UP and warm <= direct
         cluster.cv("umount", "--yes", f":/{bucket.name}")
 
@@ -131,17 +147,19 @@ def test_scattered_files_of_a_large_directory(bucket, cluster, gateway, price): 
 # The attachment's mode, what exists before, the program, and the most requests for each of its 10 files, appends or parts.
 # The bucket has no ACLs. One that has them gets one more request for each change of an object.
 WRITERS = {
-    "append": ("--rw", "open('log', 'w').write('start')", "for n in range(10):\n    with open('log', 'a') as f:\n        f.write('x')", 4),
-    "unzip": ("--rw", """import zipfile
+    "an append to a small file": ("--rw", "open('log', 'w').write('start')",
+                                  "for n in range(10):\n    with open('log', 'a') as f:\n        f.write('x')", 4),
+    "a file of `unzip`": ("--rw", """import zipfile
 with zipfile.ZipFile(TMP + '/a.zip', 'w') as archive:
     for n in range(10):
         archive.writestr(zipfile.ZipInfo(str(n), (2020, 1, 1, 0, 0, 0)), os.urandom(100000))""",
-              "subprocess.run(['unzip', '-q', TMP + '/a.zip'], check=True)", 5),
-    "Zarr": ("--rw", "import zarr; zarr.create_array('z', shape=100000, chunks=10000, dtype='f8'); os.mkdir('z/c')",
-             "import numpy, zarr; zarr.open_array('z')[:] = numpy.random.default_rng(1).random(100000)", 8.5),
-    "idle chown": ("--mode=fs", "for n in range(10):\n    open(str(n), 'wb').write(bytes(100000))",
-                   "subprocess.run(f'chown -R {os.getuid()}:{os.getgid()} * && chmod -R u+r *', shell=True, check=True)", 0),
-    "preallocated download": ("--mode=fs", "", """fd = os.open('download', os.O_RDWR | os.O_CREAT, 0o644)
+                          "subprocess.run(['unzip', '-q', TMP + '/a.zip'], check=True)", 5),
+    "a chunk of Zarr": ("--rw", "import zarr; zarr.create_array('z', shape=100000, chunks=10000, dtype='f8'); os.mkdir('z/c')",
+                        "import numpy, zarr; zarr.open_array('z')[:] = numpy.random.default_rng(1).random(100000)", 8.5),
+    "`chown` or `chmod` to the old value": (
+        "--mode=fs", "for n in range(10):\n    open(str(n), 'wb').write(bytes(100000))",
+        "subprocess.run(f'chown -R {os.getuid()}:{os.getgid()} * && chmod -R u+r *', shell=True, check=True)", 0),
+    "a part of a download into a preallocated file": ("--mode=fs", "", """fd = os.open('download', os.O_RDWR | os.O_CREAT, 0o644)
 os.posix_fallocate(fd, 0, 160 << 20)
 for n in reversed(range(20)):
     os.pwrite(fd, os.urandom(8 << 20), n << 23)
@@ -161,5 +179,5 @@ def test_the_price_of_a_write(name: str, bucket: Any, cluster: Any, meter: TextI
         subprocess.run([sys.executable, "-c", f"import os, subprocess; TMP = {str(tmp_path)!r}; os.listdir()\n{code}"], check=True, cwd=top)
         cluster.cv("sync", "flush", f":{path}")
     requests = re.findall(r"(?m)^[A-Z]+ /\S+", meter.read())
-    print(f"\n| {name} | {len(requests) / 10:g} |", end="")
     assert len(requests) <= 10 * most and bool(requests) == bool(most), requests
+    compare_row("program", name, f"`{mode.removeprefix('--').removeprefix('mode=')}`", f"{most:g}")
