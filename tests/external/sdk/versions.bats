@@ -12,7 +12,8 @@ setup_file() {
     [ -x "$OLD/bin/python" ] || micromamba create -q -y -p "$OLD" --override-channels -c conda-forge python=3.10 'pytorch=2.5=cpu_generic*' pip
     local pip=("$OLD/bin/python" -m pip install -q --disable-pip-version-check --root-user-action ignore --no-compile)
     "${pip[@]}" --no-deps --force-reinstall "$DIST"/*.whl
-    "${pip[@]}" "$(echo "$DIST"/*.whl)[torch]" datasets==3.2.0 fsspec==2024.9.0 s3fs==2024.9.0 aiobotocore==2.15.2 torchdata==0.11.0 duckdb pytest
+    "${pip[@]}" "$(echo "$DIST"/*.whl)[torch]" datasets==3.2.0 fsspec==2024.9.0 s3fs==2024.9.0 aiobotocore==2.15.2 torchdata==0.11.0 \
+        duckdb==1.5.6 pytest==9.2.0
 }
 
 @test "with the loader and C library of glibc 2.28, Python 3.10 writes and reads, and the jar's library finds all its symbols" {
