@@ -109,7 +109,7 @@ compare_table() {
     local role caller expected other_key inode
     cv fs mkdir :/team
     for role in read-only read-write admin gateway; do cv auth add $role --role $role >/dev/null; done
-    cv auth add tenant --role admin --subtree :/team >/dev/null
+    cv auth add subtree --role admin --subtree :/team >/dev/null
     other_key=$(cv auth add other)
     run_as root install -d -m 1777 /run/points
     run_as stranger install -d -m 1777 /run/points

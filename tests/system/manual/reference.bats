@@ -107,7 +107,6 @@ END
     begin
     data
     cv umount mnt/data
-    mkdir mnt/lake
     run -0 typed mount '/^cv-fuse/d'
     [ "$(cat mnt/lake/data/one)" = one ]
     for role in supervise serve; do
@@ -179,4 +178,15 @@ END
         s|https://example.org|http://127.0.0.1:$web|; s/region=\S*/region=$s3_region/; s/#.*//; s/(gs|r2):\S* \S*/& --param region=$s3_region/
         s|^cv mount \S*://\S* (\S*).*|&; cv fs cat \1/one; cv umount -y \1|"
     [ "$(grep -cx one <<<"$output")" = 7 ]
+}
+
+@test "run: the shortest line lists a bucket" {
+    [ -z "$(no_fuse)" ] || skip "$(no_fuse)"
+    s3_start bucket
+    echo one | s3_put bucket one -
+    HOME=$PWD TMPDIR=$(mktemp -d "$CV_TMP"/cv-guide-XXXXXX)
+    export TMPDIR AWS_ENDPOINT_URL=$s3_endpoint AWS_REGION=$s3_region AWS_ACCESS_KEY_ID=$s3_access AWS_SECRET_ACCESS_KEY=$s3_secret
+    run -0 typed run "s|/tmp/|$PWD/|g; s/cv run/& --capacity 256MiB/"
+    grep -x one <<<"$output"
+    rmdir "$TMPDIR"
 }
