@@ -95,8 +95,10 @@ def test_the_guide_loads_half_of_each_matrix(home, cvfs):
 
 
 def test_the_format_of_vllm_replaces_only_the_source_of_weights(home, cvfs, monkeypatch):
-    """With stand-ins for the three modules of vLLM 0.36 that we use."""
+    """With stand-ins for the modules of vLLM 0.36 that we use."""
     class Default:
+        local_expert_ids, counter_before_loading_weights = None, 0.0
+
         def __init__(self, load_config):
             assert load_config.load_format == "auto"
 
@@ -107,6 +109,7 @@ def test_the_format_of_vllm_replaces_only_the_source_of_weights(home, cvfs, monk
     for name, module in {
         "vllm.model_executor.model_loader": Namespace(register_model_loader=lambda name: functools.partial(loaders.setdefault, name)),
         "vllm.model_executor.model_loader.default_loader": Namespace(DefaultModelLoader=Default),
+        "vllm.model_executor.model_loader.ep_weight_filter": Namespace(should_skip_weight=lambda name, ours: ours and name not in ours),
         "vllm.platforms": Namespace(current_platform=Namespace(is_cuda_alike=torch.cuda.is_available)),
     }.items():
         monkeypatch.setitem(sys.modules, name, module)
@@ -114,6 +117,9 @@ def test_the_format_of_vllm_replaces_only_the_source_of_weights(home, cvfs, monk
     loader = loaders["curvine"](dataclasses.make_dataclass("LoadConfig", ["load_format"])("curvine"))
     cvfs.pipe(f"{home}/model.safetensors", safetensors.torch.save(weights()))
     assert_equal(dict(loader.get_all_weights(Namespace(model=home), None)), weights())
+    assert loader.counter_before_loading_weights
+    loader.local_expert_ids = {min(weights())}
+    assert dict(loader.get_all_weights(Namespace(model=home), None)).keys() == loader.local_expert_ids
     assert list(loader.get_all_weights(Namespace(model=home), Namespace(secondary_weights=[1]))) == [("from vLLM", None)]
 
 
