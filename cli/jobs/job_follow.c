@@ -175,8 +175,11 @@ static void remark_on_load(struct progress *p, const struct rec_job *job, uint64
     if (t->moved_bytes)
         progress_note(p, "%s fetched%s", format_size(t->moved_bytes, size, sizeof(size)),
                       t->moved_bytes < t->bytes ? "; the rest was in the cache" : "");
-    else if (job->state == JOB_DONE)
+    else if (job->state == JOB_DONE && !t->unsaved_bytes)
         progress_note(p, "nothing fetched: %s", t->files ? "everything was in the cache" : "no file matches");
+    if (job->state == JOB_DONE && t->unsaved_bytes)
+        progress_note(p, "%s is written data: each worker without a replica has a cached copy",
+                      format_size(t->unsaved_bytes, size, sizeof(size)));
     if (t->bytes > space)
         progress_note(p, "the cache has room for %s of %s: what was used longest ago made room for the rest",
                       format_size(space, has, sizeof(has)), format_size(t->bytes, size, sizeof(size)));
@@ -226,7 +229,7 @@ static void remark(struct progress *p, const struct rec_job *job, uint64_t space
         remark_on_copy(p, job);
     if (t->left_out)
         progress_note(p, "%llu left out: symbolic links and special files", (unsigned long long)t->left_out);
-    if (t->unsaved_bytes)
+    if (t->unsaved_bytes && job->kind != JOB_LOAD)
         progress_note(p, "%s kept: it exists only in the cache", format_size(t->unsaved_bytes, size, sizeof(size)));
     if (t->pinned_bytes)
         progress_note(p, "%s kept: it is pinned, until cv unpin", format_size(t->pinned_bytes, size, sizeof(size)));

@@ -251,8 +251,11 @@ static int fill_range(struct job_pass *p, struct job_item *item, const struct pa
     if (r < 0)
         return job_run_note(p->run, item, r, "fetch block %u: %s%s", m.block.index, cv_error_text(r),
                             r == -EACCES || r == -CV_UFS_FAILED ? "; cv top events shows the store's message" : "");
+    /* A load counts as unsaved_bytes the written data that it has put on every worker. */
+    const uint32_t bytes = part->counts ? end - begin : 0;
     job_run_count(p->run, item,
-                  &(struct rec_job_counters){.bytes = part->counts ? end - begin : 0, .moved_bytes = fetched});
+                  &(struct rec_job_counters){
+                      .bytes = bytes, .moved_bytes = fetched, .unsaved_bytes = part->place.copy_version ? bytes : 0});
     return 0;
 }
 

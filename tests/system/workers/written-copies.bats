@@ -53,7 +53,8 @@ is_local() {
     found 3
     weights 17
     run ! cvc verify --quick --everywhere :/rl/weights
-    cvc load -r --everywhere :/rl
+    run -0 cvc load -r --everywhere :/rl
+    [[ $output == *"17.0 MiB is written data: each worker without a replica has a cached copy"* ]]
     cvc verify --everywhere :/rl/weights
     for n in 2 3; do [ "$(copied $n)" = $((17 * MiB + 17)) ]; done
     cvc fsck
