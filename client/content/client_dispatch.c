@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "client/client_loaded.h"
 #include "client/cache/client_stamp.h"
 #include "client/client_open_file.h"
 #include "client/content/client_content.h"
@@ -84,6 +85,8 @@ static void advise(struct client_io *io)
     switch (io->request->flags) {
     case CLIENT_ADVISE_WHOLE: return client_whole(io);
     case CLIENT_ADVISE_DIRECT: return client_direct(io);
+    case CLIENT_ADVISE_GATHERED:
+    case CLIENT_ADVISE_DELIVERED: return client_loaded_advise(io);
     default: return client_advise(io);
     }
 }

@@ -31,7 +31,8 @@
  *
  * Readers that begin at the footer get only the second, because they pick parts by an index (Parquet, ORC, zip). In the
  * first case the file is being *loaded*, so its rest is gathered in this host's page cache: from the local disk, and as
- * host copies from other workers.
+ * host copies from other workers. A loader's threads take turns on one open file, so from then on a jump does not close
+ * the window, but moves a small one there.
  *
  * A scan of some columns repeats its jumps in each row group. It gets the next ranges of that pattern, at most as much
  * as it has read.
@@ -51,6 +52,7 @@
 #include "base/clock.h"
 #include "client/read/client_read.h"
 #include "attachment/attachment_prefetch.h"
+#include "wire/load_flags.h"
 #include "wire/meta_flags.h"
 
 #define AHEAD_FIRST  (512u << 10)
@@ -71,6 +73,7 @@
 #define REST_RATIO   8u
 #define DENSE_PART   256u
 #define DENSE_RATIO  32u
+#define LOAD_WINDOW  (2u << 20)
 #define GUESS_CALLS  48u /* speculative prefetch calls in flight, while extra_bytes is 0 */
 /* The smallest read that the kernel may have split; that size depends on its version and settings. */
 #define SPLIT_LEAST  (128u << 10)
@@ -120,6 +123,21 @@ static uint64_t rest_earned(const struct curvine_file *f)
     return stretch >= size / REST_PART ? min(stretch * REST_RATIO, size) : 0;
 }
 
+static bool may_guess(const struct client_inode *in)
+{
+    const uint32_t flags = in->layout.flags;
+    return flags & LAYOUT_PREFETCH || (flags & LAYOUT_GATHER && is_loaded(in)) ||
+           (flags & LAYOUT_FINISHED && !in->layout.base_bytes);
+}
+
+/* Returns whether a read of this size is probably the kernel's read-ahead for one of a loader's threads. */
+static bool is_part_of_load(const struct curvine_file *f, uint64_t bytes)
+{
+    const struct client_inode *in = f->inode;
+    return bytes >= SPLIT_LEAST && bytes <= SPLIT_MOST && in->ahead.coverage.total < in->layout.size &&
+           rest_earned(f) && is_loaded(in) && may_guess(in);
+}
+
 static void note_coverage(struct curvine_file *f, uint64_t offset, uint64_t end, bool jumps)
 {
     struct client_ahead *a = &f->inode->ahead;
@@ -158,7 +176,8 @@ bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end)
     bool sequential = offset == next || (window && offset < next + window && offset + window > next);
     client_report_served(f, offset, end);
     note_coverage(f, offset, end, !sequential || offset + JUMP_BYTES < next);
-    if (!sequential || atomic_load_explicit(&f->random, memory_order_relaxed)) {
+    const bool continues = offset != next && is_part_of_load(f, end - offset);
+    if (!sequential || continues || atomic_load_explicit(&f->random, memory_order_relaxed)) {
         note_split(f, end - offset);
         set(&f->began, offset);
         set(&f->earned, end - offset);
@@ -166,8 +185,8 @@ bool client_ahead_note(struct curvine_file *f, uint64_t offset, uint64_t end)
         set(&f->ahead, end);
         set(&f->ahead_of_owners, end);
         set(&f->ahead_due, 0);
-        set(&f->window, 0);
-        return false;
+        set(&f->window, continues ? LOAD_WINDOW : 0);
+        return continues;
     }
     uint64_t skipped = (offset - min(offset, next)) / CLIENT_FILL_BYTES * CLIENT_FILL_BYTES / 2,
              earned = get(&f->earned);
@@ -479,8 +498,7 @@ static void earn_rest(struct curvine_file *f)
 {
     struct client_ahead *a = &f->inode->ahead;
     const uint64_t first = a->coverage.first;
-    const struct client_layout *l = &f->inode->layout;
-    if (!(l->flags & LAYOUT_PREFETCH) && (!(l->flags & LAYOUT_FINISHED) || l->base_bytes))
+    if (!may_guess(f->inode))
         return;
     if (!a->gather && rest_earned(f) && is_loaded(f->inode)) {
         a->gather = fetch_rest;

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/read/client_read.h"
+#include "wire/load_flags.h"
 
 #define PAUSE_MIN_MS 10
 #define PAUSE_MAX_MS 500
@@ -299,6 +300,8 @@ static void attempt(struct client_fetch *f)
         m.block.copy_version = f->copy_version;
         m.block.holder = f->owners[0];
     }
+    if (f->inode->layout.flags & LAYOUT_FINISHED)
+        m.flags |= BLOCK_FINISHED;
     if (f->home)
         m.flags |= BLOCK_HOST_COPY;
     else if (home && home != w && f->n >= CROWD_BYTES && !f->was_crowded)

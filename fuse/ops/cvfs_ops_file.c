@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/io_order.h"
 #include "base/log.h"
+#include "client/client_loaded.h"
 #include "client/client_open_file.h"
 #include "client/session/client_report.h"
 #include "fuse/ops/cvfs_ops.h"
@@ -494,13 +495,10 @@ static void released(struct cvfs_request *r)
     cvfs_reply_error(r, r->q.result);
 }
 
-void cvfs_op_release(struct cvfs_request *r)
+static void release_handle(struct cvfs_request *r)
 {
     const struct fuse_release_in *in = r->arg;
-    struct cvfs_handle *h = cvfs_file_handle(r, in->fh);
-    if (!h)
-        return;
-    IO_RECEIVED(); /* tells ThreadSanitizer that the kernel sends RELEASE after the last response to a READ */
+    struct cvfs_handle *h = r->handle;
     begin(r, CURVINE_RELEASE);
     cvfs_node_returned(&r->fs->nodes, h->inode, (uint32_t)in->fh | CVFS_CALLER_HANDLE);
     r->q.flags = CLIENT_RELEASE_UNAWAITED;
@@ -508,6 +506,45 @@ void cvfs_op_release(struct cvfs_request *r)
     cvfs_row_forget_backing(r->fs, in->fh);
     close_backing(r->fs, cvfs_node_close(&r->fs->nodes, h->inode, h->flags));
     cvfs_submit(r, released);
+}
+
+/* Returns whether h is the last handle of a model that programs have loaded into the mount's page cache. */
+static bool ends_load(struct cvfs *fs, const struct cvfs_handle *h)
+{
+    if (!h->file || writes(h->flags) || h->flags & O_DIRECT || h->around_pages || h->backing ||
+        !client_file_was_loaded(h->file))
+        return false;
+    cvfs_node_lock(&fs->nodes, h->inode);
+    const bool is_last = cvfs_node_opens(&fs->nodes, h->inode) == 1;
+    cvfs_node_unlock(&fs->nodes, h->inode);
+    return is_last;
+}
+
+static void on_load_ended(struct cvfs_request *r)
+{
+    if (r->q.flags == CLIENT_ADVISE_GATHERED && r->q.result == 0)
+        cvfs_forget_pages(r, 0, release_handle);
+    else
+        release_handle(r);
+}
+
+/* After the load of a model, the page cache keeps the copy that the next open will read. That is the worker's if the
+ * file can be passed through, and otherwise the mount's. */
+void cvfs_op_release(struct cvfs_request *r)
+{
+    const struct fuse_release_in *in = r->arg;
+    struct cvfs *fs = r->fs;
+    const struct cvfs_handle *h = cvfs_file_handle(r, in->fh);
+    if (!h)
+        return;
+    IO_RECEIVED(); /* tells ThreadSanitizer that the kernel sends RELEASE after the last response to a READ */
+    if (!ends_load(fs, h))
+        return release_handle(r);
+    const bool passes = h->read_only && fs->features & CVFS_PASSTHROUGH && !fs->passes_nothing && !fs->mlock.has_logged;
+    begin(r, CURVINE_ADVISE);
+    r->q.file = h->file;
+    r->q.flags = passes ? CLIENT_ADVISE_GATHERED : CLIENT_ADVISE_DELIVERED;
+    cvfs_submit(r, on_load_ended);
 }
 
 void cvfs_op_flush(struct cvfs_request *r)

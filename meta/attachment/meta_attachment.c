@@ -8,9 +8,11 @@
  * The row's flag `written` says that content or names below have changed since attaching. It may be set needlessly, but
  * is never missing.
  */
+#include "meta/meta_prefetch.h"
 #include "meta/meta_core.h"
 #include "meta/meta_staleness.h"
 #include "attachment/attachment_prefetch.h"
+#include "wire/load_flags.h"
 #include "wire/meta_flags.h"
 #include "attachment/tier.h"
 
@@ -31,22 +33,28 @@ bool writes_back(const struct run *u, uint32_t attachment)
     return r && r->now && r->attachment.mode == ATTACHMENT_FS;
 }
 
-/* A store that is a local directory needs no prefetch. Nor is there any if the attachment is limited to a tier or a
- * share of the cache, since it would evict data despite free space. */
-bool allows_prefetch(const struct run *u, uint32_t attachment)
+/* A store that is a local directory needs no prefetch, but its models are gathered like others. Neither happens if the
+ * attachment is limited to a tier or a share of the cache, since that would evict data despite free space. */
+uint32_t attachment_prefetch_flags(const struct run *u, uint32_t attachment)
 {
     if (!has_ufs(u, attachment))
-        return false;
+        return 0;
     const struct meta_attachment_row *row = &registry_find(&u->m->attachments, attachment)->attachment;
     const struct text local = TEXT("file:");
     struct attachment_cache cache = {};
     for (struct text left = row->params, name, value; meta_param_next(&left, &name, &value);) {
         if (attachment_prefetch_is_off(name, value))
-            return false;
+            return 0;
         (void)attachment_cache_set(&cache, name, value, NULL);
     }
-    return !cache.tiers && !cache.share_percent &&
-           !text_equal((struct text){row->uri.p, min(row->uri.n, local.n)}, local);
+    if (cache.tiers || cache.share_percent)
+        return 0;
+    return text_equal((struct text){row->uri.p, min(row->uri.n, local.n)}, local) ? LAYOUT_GATHER : LAYOUT_PREFETCH;
+}
+
+bool allows_prefetch(const struct run *u, uint32_t attachment)
+{
+    return attachment_prefetch_flags(u, attachment) == LAYOUT_PREFETCH;
 }
 
 bool listed_whole(const struct run *u, uint32_t attachment)

@@ -23,6 +23,7 @@
  * A new file may use the epoch of its creation for its first grant. So a truncation before that grant covers no epoch,
  * and a saved file gives that epoch up.
  */
+#include "meta/meta_prefetch.h"
 #include "meta/lease/meta_pause.h"
 #include "meta/lease/meta_overwrite.h"
 #include "meta/meta_replica.h"
@@ -92,8 +93,8 @@ void layout_head(const struct run *u, const struct meta_inode *i, bool writer, s
     if (writer && (meets_upload || handle_shared(&u->m->sessions, i->id, u->q->caller.session) ||
                    notice_inheriting(u) || pause_awaits_truncation(u, i->id)))
         ret->flags |= LAYOUT_SHARED;
-    if (i->base_bytes >= PREFETCH_REST_BYTES && allows_prefetch(u, i->attachment))
-        ret->flags |= LAYOUT_PREFETCH;
+    if (i->base_bytes >= PREFETCH_REST_BYTES)
+        ret->flags |= attachment_prefetch_flags(u, i->attachment);
     if (writeback_spills(i))
         ret->flags |= LAYOUT_SPILLS;
     if (is_finished(u, i))

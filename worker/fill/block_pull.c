@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/rpc/client_read_response.h"
+#include "wire/load_flags.h"
 
 /* Verify and take a chunk from the peer's response. Runs on a store loop. */
 static int receive(struct peer_call *call, const struct rpc_frame *f)
@@ -68,6 +69,8 @@ static void request_next(struct block_pull *p, struct pull_call *c)
                                          .offset = offset,
                                          .length = min(p->bytes - min(offset, p->bytes), BLOCK_CHUNK_BYTES),
                                          .flags = p->flags | flags[p->source.kind]};
+    if (p->block->copy_version) /* only finished files have copies */
+        c->message.flags |= BLOCK_FINISHED;
     p->left &= p->left - 1;
     request_range(p, c);
 }

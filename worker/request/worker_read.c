@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Handles the request block_read. Whole 64 KiB units are sent by sendfile with their checksums from the index, which
- * the reader checks. Other ranges are copied from verified chunks (block_trust.c), with one checksum. Disk I/O runs in
- * the disk's queue before the response is queued, so no other response waits for it. Missing data is fetched. If there
- * is no space to cache it, it is fetched for this one response.
+ * the reader checks. Other ranges are copied from verified chunks (block_trust.c), with one checksum. A file that was
+ * just written has no checksums in the index yet. If it is finished, they are computed, and sendfile serves it too.
+ * Disk I/O runs in the disk's queue before the response is queued, so no other response waits for it. Missing data is
+ * fetched. If there is no space to cache it, it is fetched for this one response.
  *
  * A response is shorter than requested only at the end of the block's content. Holes are zeros, also beyond the end of
  * the file on disk. If the checksums do not match, the reader retries with BLOCK_VERIFY. Bundled files, and the intact
@@ -17,6 +18,7 @@
 #include "base/hash.h"
 #include "base/disk/page_cache.h"
 #include "rpc/rpc_buffer.h"
+#include "wire/load_flags.h"
 #include "worker/block/disk/block_io.h"
 #include "worker/fill/reader_trees.h"
 #include "worker/request/worker_request.h"
@@ -121,10 +123,12 @@ static int gather_crcs(const struct worker_request *q, uint32_t offset, uint32_t
     return 0;
 }
 
+/* Without CRCs of units, q->buffer_crc is that of all the data. */
 static void respond_from_file(struct worker_request *q, const uint8_t *crcs, uint32_t n)
 {
     struct msg_block_read_response a = {.length = q->length,
-                                        .flags = BLOCK_CRC_UNITS | at_hand(q),
+                                        .flags = (n ? BLOCK_CRC_UNITS : 0) | at_hand(q),
+                                        .crc = n ? 0 : q->buffer_crc,
                                         .crcs = {(const char *)crcs, 4 * n},
                                         .missed = worker_request_missed(q)};
     count_sent(q, q->length, true);
@@ -162,8 +166,26 @@ static int copy_work(struct worker_request *q)
     return 0;
 }
 
+enum { CHECKSUMMED = 1 };
+
+/* As copy_work(), but usually it only computes the checksum, through a buffer that stays in the CPU's cache. */
+static int checksum_work(struct worker_request *q)
+{
+    void *unit cleanup(freep) = block_io_alloc(BLOCK_UNIT_BYTES);
+    q->buffer_crc = 0;
+    for (size_t at = 0, got = 0; at < q->length; at += got) {
+        const size_t n = min(q->length - at, (size_t)BLOCK_UNIT_BYTES);
+        if (!unit || block_io_read(q->read.fd, unit, n, q->read.fd_offset + at, &got) < 0 || got < n)
+            return copy_work(q);
+        q->buffer_crc = crc32c(q->buffer_crc, unit, n);
+    }
+    return block_read_is_untruncated(q->store, &q->read, false) ? CHECKSUMMED : -ERESTART;
+}
+
 static void copied(struct worker_request *q, int r)
 {
+    if (r == CHECKSUMMED)
+        return respond_from_file(q, NULL, 0);
     end_read(q);
     if (r == -EIO && !q->doubtful) { /* verifying drops damaged clean data, which is then fetched again */
         q->doubtful = true;
@@ -189,6 +211,8 @@ static bool read_into_scratch(const struct worker_request *q)
 
 static void copy(struct worker_request *q)
 {
+    if (q->flags & BLOCK_FINISHED && !q->verified && q->length > WORKER_SMALL_MAX)
+        return worker_request_work(q, checksum_work, copied);
     if (!read_into_scratch(q) || !block_read_seems_untruncated(q->store, &q->read))
         return worker_request_work(q, copy_work, copied);
     end_read(q);

@@ -9,13 +9,16 @@
  * then on. block_sync fails if the worker has less of a block than the writer names.
  */
 #include <errno.h>
+#include <fcntl.h>
 
 #include "base/clock.h"
 #include "base/disk/disk_error.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/cleanup.h"
+#include "worker/block/disk/block_io.h"
 #include "worker/fill/fill_prefetch.h"
+#include "wire/load_flags.h"
 #include "wire/write_clock.h"
 #include "worker/fill/host_copies.h"
 #include "worker/request/worker_request.h"
@@ -445,6 +448,24 @@ static int recall_work(struct worker_request *q)
     return -CV_NO_SPACE;
 }
 
+/* Drop a block from the page cache, if all of it has checksums that can verify it later. The kernel drops only pages
+ * that are on the disk. */
+static int drop_pages_work(struct worker_request *q)
+{
+    const struct block_key key = worker_block_key(&q->block);
+    const uint64_t all = worker_chunks(0, q->content);
+    struct block_presence p;
+    if (block_presence(q->store, key.inode, key.index, &p) < 0 || p.open || p.packed ||
+        block_read_begin(q->store, &key, 0, q->content, BLOCK_READ_UNCHECKED | BLOCK_READ_UNCOUNTED, &q->read) < 0)
+        return 0;
+    if (q->read.block && q->read.length && block_io_flow_wait(q->read.fd, q->read.fd_offset, q->read.length) == 0) {
+        block_read_doubt(q->store, &q->read, all, 0);
+        (void)posix_fadvise(q->read.fd, (off_t)q->read.fd_offset, q->read.length, POSIX_FADV_DONTNEED);
+    }
+    block_read_end(q->store, &q->read);
+    return 0;
+}
+
 void worker_fill_begin(struct worker_request *q)
 {
     struct msg_block_fill m;
@@ -460,6 +481,8 @@ void worker_fill_begin(struct worker_request *q)
         r = -EINVAL;
     if (r < 0)
         return end(q, r);
+    if (m.flags & BLOCK_DELIVERED)
+        return worker_request_work(q, drop_pages_work, end);
     if (ends_recall(q))
         return worker_request_work(q, recall_work, end);
     if (!m.first && worker_request_misses(q))

@@ -4,10 +4,7 @@
 load ../lib
 load ../own-cluster
 load ../restart
-load ../s3
 load ../tiers
-
-setup_file() { s3_install; }
 
 LARGE=20000001
 TOOLS=$CV_ROOT/tests/support/tools
@@ -198,10 +195,6 @@ locked_files() { for pid in $(lockers); do grep "$CLUSTER" "/proc/$pid/maps"; do
 @test "damage on the disk is found while a model is gathered, before its file is passed through" {
     LARGE=$((48 << 20))
     bucket_on_own_disk
-    s3_start models # nothing is gathered for a store that is a directory
-    s3_put models large bucket/large
-    c umount :/b
-    c mount s3://models :/b "${s3_params[@]}"
     c load :/b/large
     damage
     press
@@ -210,6 +203,20 @@ locked_files() { for pid in $(lockers); do grep "$CLUSTER" "/proc/$pid/maps"; do
     until_ok 20 eval 'grep damaged "$CLUSTER"/log/*worker*'
     stop loader || true
     until_ok 20 passes large
+}
+
+@test "after the load of a model, only the worker's file stays in the page cache" {
+    LARGE=$((48 << 20))
+    bucket_on_own_disk
+    c load :/b/large
+    press
+    start loader "$TOOLS/load-in-jumps" "$large" bucket/large all
+    until_ok 20 grep -qx read loader.log
+    stop loader || true
+    until_ok 10 eval '[ "$(counter handles)" = 0 ]'
+    press # or the next open would pass the file through, and drop the mount's pages itself
+    (($(fincore -bno RES "$large") < 4 << 20))
+    cmp "$large" bucket/large
 }
 
 @test "a file stays locked while it is mapped through an overlay" {

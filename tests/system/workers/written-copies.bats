@@ -152,11 +152,11 @@ is_local() {
 }
 
 # A loader begins, and the condition becomes true. A busy worker may miss its turn, so the loader may begin again. It reads the same bytes.
-gathers() { # FILE GOOD CONDITION
+gathers() { # FILE GOOD CONDITION [MIB]
     local _ result=1
     for _ in 1 2 3; do
         : >loader.log
-        start loader "$CV_ROOT/tests/support/tools/load-in-jumps" "$1" "$2" 12
+        start loader "$CV_ROOT/tests/support/tools/load-in-jumps" "$1" "$2" "${4:-12}"
         until_ok 20 grep -qx read loader.log
         ! until_ok 12 eval "$3" || result=0
         stop loader || true
@@ -182,4 +182,22 @@ gathers() { # FILE GOOD CONDITION
     file=$(find w2/files -type f -size $((64 * MiB))c)
     dd if="$file" iflag=nocache count=0
     gathers "$m2/b/model" model '(($(fincore -bno RES "$file") == 64 * MiB))'
+}
+
+@test "after the load of a written model, the page cache holds it once, and this host keeps its copy" {
+    [ "$(stat -f -c %T .)" != tmpfs ] || skip "tmpfs keeps all pages"
+    found 2
+    weights 64
+    mount_on 2
+    gathers "$m2/rl/weights" weights '(($(copied 2) > 64 * MiB))' all
+    until_ok 5 eval '(($(find w2/files -type f -exec fincore -bno RES {} + | paste -sd+) < 16 * MiB))'
+    is_local cmp "$m2/rl/weights" weights
+    is_local has_weights 2
+}
+
+@test "a file that was just written is sent without a copy" {
+    found 2
+    weights 9
+    has_weights 2
+    (($(metric 1 read_file_bytes_total) >= 8 * MiB))
 }
