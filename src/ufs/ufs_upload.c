@@ -13,9 +13,10 @@
  * each part. A worker recognises the parts that it has sent by a hash that it keeps in memory. Other parts need an ETag
  * that is their MD5.
  *
- * The stat of the key avoids an upload that the condition would refuse, or that an earlier run has completed. The stat
- * of the base is for stores that copy parts without checking their source. If the store refuses parts for the key, the
- * uploader drops those that other programs have left there. If that does not help, it sends the object in one request.
+ * The stat of the key avoids an upload that the condition would refuse, or that an earlier run has completed. A new file
+ * that still grows does without it: COMPLETE checks the key in any case. The stat of the base is for stores that copy
+ * parts without checking their source. If the store refuses parts for the key, the uploader drops those that other
+ * programs have left there. If that does not help, it sends the object in one request.
  *
  * Files above part_size (16 MiB) are uploaded in parts of that size. Files above 156 GiB get larger parts. If the
  * upload of such a file began while it grew, only its last tenth of the parts is larger, so that no part travels twice.
@@ -596,8 +597,10 @@ static void on_key_stat(struct ufs_op *op)
 
 static void begin_multipart(struct ufs_upload_run *run)
 {
-    if (run->up->expect)
-        stat_key(run, run->op.ufs, run->up->key, on_key_stat);
+    const struct ufs_upload *up = run->up;
+    const bool is_new_and_grows = up->compare && up->share_bytes && !up->previous.n;
+    if (up->expect && !(is_new_and_grows && ufs_is_absent(up->expect)))
+        stat_key(run, run->op.ufs, up->key, on_key_stat);
     else
         slot_send(run->slots, UFS_WRITE_BEGIN, on_begun);
 }
