@@ -22,6 +22,7 @@
 #define RESPONSE_MS    30000u /* a store's silence of this length ends an attempt; a copy may take minutes */
 #define WATCH_NS       (100 * NS_PER_MS)
 #define WATCH_BUSY_NS  (20 * NS_PER_MS) /* between queries to the leader while writers are changing the file */
+#define FOLLOW_NS      (10 * NS_PER_S)
 #define PARTS_A_REPORT 256u
 
 /* ---- the store -------------------------------------------------------------------------------------------------- */
@@ -287,13 +288,16 @@ static bool will_read(struct writeback_cow *s, uint64_t offset, uint64_t n)
 
 /* Extends a running upload that began before the file's close to the file's new size. Otherwise the new parts would
  * wait for the slowest part of this attempt. The attempt may cover more bytes if the file is closed and a part fits
- * into the upload buffer (ufs_window), since such a part always gets an ETag that we recognise. */
+ * into the upload buffer (ufs_window), since such a part always gets an ETag that we recognise. If those parts need not
+ * be read again, only time limits the attempt: a flush of the open file has to wait for its end. */
 static void follow_growth(struct task *t)
 {
     if (!t->in_upload || !t->upload.share_bytes || t->what.flags & WRITEBACK_HELD)
         return;
-    const bool is_sure = t->closed_size && t->part_bytes <= bound(ufs_window);
-    const uint64_t size = min(curvine_file_size(t->file), early_upload_end(t->upload.resumed_bytes, is_sure));
+    const bool fits = t->part_bytes <= bound(ufs_window);
+    const bool is_unlimited = fits && t->upload.only_grew && clock_ns() < t->began_ns + FOLLOW_NS;
+    const uint64_t end = is_unlimited ? UINT64_MAX : early_upload_end(t->upload.resumed_bytes, fits && t->closed_size);
+    const uint64_t size = min(curvine_file_size(t->file), end);
     ufs_upload_grow(&t->upload, size == t->closed_size ? size : size - size % t->part_bytes);
     t->what.size = t->cow.size = t->upload.size;
 }

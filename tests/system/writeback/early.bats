@@ -106,6 +106,17 @@ arrives() {
     at_most 0 GET
 }
 
+@test "one attempt follows an open file that is only appended to, beyond the limit of a first attempt" {
+    far_start --gate 'partNumber=2&' shut
+    open_file --mode fs
+    touch shut
+    cat file >&7
+    until_ok 30 has_parts 4
+    exec 7>&-
+    arrives
+    parts_sent 6
+}
+
 @test "a short last part travels again if the file grows after its close" {
     sends_all_in_one_attempt --mode fs
     wait "$writer"
