@@ -30,7 +30,7 @@ struct master_cost {
     union store_usage usage, previous; /* this month, and the one before */
     struct store_prices prices;
     const struct buf *served; /* two buffers, for this month and the last: a struct rec_served for each subtree */
-    bool partial[2];          /* for this month and the last: an older leader has counted requests, but no reads */
+    bool partial[2];          /* for this month and the last: a leader before 0.6 counted requests, but no reads */
 };
 
 /* Calls each() for every attachment that has a store, under the namespace's read lock. It does nothing on a

@@ -168,7 +168,7 @@ bool writeback_ends_rewrite(const struct writeback_item *t, const struct msg_wri
     const struct run *u = t->u;
     if (msg->flags & WRITEBACK_HURRY && msg->handle)
         return joins_rewrite(u, &t->inode, msg->handle);
-    if (msg->flags & WRITEBACK_HURRY) /* an older client or a job names no handle */
+    if (msg->flags & WRITEBACK_HURRY) /* a job names no handle */
         return t->inode.size || caller_has_emptied(u, t->inode.id);
     return !t->row.step && !t->row.error && u->now_ns >= msg->hurried_ns + IDLE_NS && is_idle(u, &t->inode) &&
            writeback_is_rewritten(t);
@@ -245,8 +245,8 @@ static bool is_held(const struct run *u, const struct meta_inode *i, const struc
 
 bool writeback_upload_is_current(const struct writeback_item *t)
 {
-    /* An older leader may have begun this upload as `unchecked`, which let writers keep their grants. Unless the whole
-     * content was sent inside the task, the file may then have changed unnoticed. */
+    /* A leader before 0.4 may have begun this upload as `unchecked`, which let writers keep their grants. Unless the
+     * whole content was sent inside the task, the file may then have changed unnoticed. */
     bool of_older_leader = t->row.unchecked && !writeback_fits_task(&t->inode);
     return t->row.stamp == writeback_stamp(&t->inode) && !of_older_leader;
 }

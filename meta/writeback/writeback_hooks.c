@@ -162,7 +162,7 @@ void writeback_attributes(struct run *u, struct meta_inode *i, uint32_t changed)
 {
     if (!i->nlink || !writeback_has_place(u, i))
         return;
-    /* Keep the attribute changes that are still unsaved. If an older leader did not record which they were, all
+    /* Keep the attribute changes that are still unsaved. If a leader before 0.3 did not record which they were, all
      * attributes count as changed. */
     if (i->writeback_flags & (MARK_ATTRIBUTES | MARK_BUSY))
         changed |= writeback_changes(i);

@@ -5,9 +5,9 @@
  * If an SDK overwrites a file and cannot copy all its attributes (it has hundreds), the overwrite waits until the store
  * has them. It fails with CV_SYNC_PAUSED or CV_DIRTY if they cannot be uploaded.
  *
- * A task carries at most 256 KiB of changed attributes, so that is the limit for a file. A store or an older master may
- * have given a file more. A program may then remove or shrink attributes, and set values of up to 8 KiB, until 256 KiB
- * of changes are unsaved. Above 4 MiB it may only remove or shrink them, in the order of their names.
+ * A task carries at most 256 KiB of changed attributes, so that is the limit for a file. A store or a master before 0.4
+ * may have given a file more. A program may then remove or shrink attributes, and set values of up to 8 KiB, until
+ * 256 KiB of changes are unsaved. Above 4 MiB it may only remove or shrink them, in the order of their names.
  */
 #include "meta/writeback/writeback_xattr.h"
 
@@ -263,9 +263,9 @@ static int move_to_end(struct changes *c, struct text name, struct buf *names)
 }
 
 /*
- * Would all extended attributes still fit into a task after this change? An import or an older master may have left the
- * inode above that limit. Then a value may still shrink, or be set to at most OTHER_BYTES, which version 0.3 uploaded,
- * provided that all unsaved changes fit into one task.
+ * Would all extended attributes still fit into a task after this change? An import or a master before 0.4 may have left
+ * the inode above that limit. Then a value may still shrink, or be set to at most OTHER_BYTES, which version 0.3
+ * uploaded, provided that all unsaved changes fit into one task.
  */
 static bool has_space(const struct xattrs *all, struct text waiting, struct text name, const struct text *old,
                       const struct text *value)
@@ -471,7 +471,7 @@ int writeback_xattr_task_read(const struct writeback_item *t, struct rec_writeba
     const bool is_put = removes && !task->record.n && !text_equal(task->previous.key, t->at.key);
     const bool is_outdated = c.digest && !all.has_more && c.digest != xattrs_digest(&all);
     p.sets_all = is_put || is_outdated || xattr_changes_have(c.names, ANY_NAME) || !builds_on_previous(t, task, &c);
-    /* Count a removal as left out if an older master made it, since that master did not record the attribute's name. */
+    /* Count a removal as left out if a master before 0.4 made it, since that did not record the attribute's name. */
     p.left_out = removes && !is_put && (is_outdated || !c.counts);
     r = pack_changed(&p, &all, c.names) ?: pack_others(&p, &all);
     if (p.removes) /* the inode's flags miss a removal that version 0.2 queued, or that was inherited */

@@ -4,7 +4,7 @@
  * Write-back must leave all others alone, since other programs may have set them in the store. A row beside the
  * attributes lists the changed names, until the store has the changes.
  *
- * The row needs no feature level: older masters hide it, and delete it with its inode. But they change attributes
+ * The row needs no feature level: masters before 0.4 hide it, and delete it with its inode. But they change attributes
  * without updating the row. So the row has a digest of the attributes. If the digest does not match, or the row is
  * missing, all attributes of the inode count as set.
  */

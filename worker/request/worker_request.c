@@ -179,8 +179,8 @@ static void work_again(struct loop_timer *timer)
     submit(container_of(timer, struct worker_request, again));
 }
 
-/* Returns whether the client accepts a response that only reports progress. A write has no flags, and an older client
- * takes that response as "retry". */
+/* Returns whether the client accepts a response that only reports progress. A write has no flags, and a client before
+ * 0.6 takes that response as "retry". */
 static bool is_patient(const struct worker_request *q)
 {
     if (q->op == WORKER_OP_block_fill || q->op == WORKER_OP_block_read)

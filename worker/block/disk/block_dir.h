@@ -19,8 +19,8 @@ int block_dir_format(const char *path, struct block_dir *ret);
 void block_dir_set_identity(struct block_dir *d, const struct block_identity_options *o);
 int block_dir_finish_format(struct block_dir *d);
 
-/* Raise the format to BLOCK_FORMAT_BUNDLES. An older worker would take bundled data for cache, so it must refuse the
- * directory. */
+/* Raise the format to BLOCK_FORMAT_BUNDLES. A worker before 0.2 would take bundled data for cache, so it must refuse
+ * the directory. */
 int block_dir_allow_bundles(struct block_dir *d);
 
 /* Read only the identity. Errors: -CV_NOT_FORMATTED; -CV_BAD_FORMAT and others if it is damaged. */
