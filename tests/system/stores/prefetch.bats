@@ -32,6 +32,21 @@ read_all() { # FILE OF KEYS
     read_all keys
 }
 
+@test "in a bucket that Curvine has written, a data set is fetched ahead too, and its files keep their modes" {
+    far_start
+    objects set 10 30 1000 | shuffled >keys
+    attach --mode fs
+    grep '7$' keys | sed 's|^|:/s/|' | xargs cv --dir c fs chmod 600
+    c sync flush :/s
+    c umount --yes :/s
+    c mount s3://data :/s "${s3_params[@]}" --param attributes=metadata
+    read_all keys
+    [ "$(worker_count prefetch_used_bytes)" -ge 100000 ]
+    sed 's|^|:/s/|' keys | xargs cv --dir c fs ls -ld >modes
+    [ "$(grep -c 'rw-------' modes)" = 30 ]
+    [ "$(grep -c 'rw-------.*7$' modes)" = 30 ]
+}
+
 @test "a reader that stops causes at most twice its requests and bytes" {
     far_start
     objects set 1 400 1000 | sed -n 1,40p >keys
