@@ -7,7 +7,7 @@
  *      client_read.c      READ                                 client_whole.c     descriptors of the worker's files
  *      client_ahead.c     read-ahead                           client_delivery.c  from chunks to the reader
  *      client_plan.c      where the next bytes are             client_copy.c      does this host keep a copy?
- *      client_fetch.c     blocks of other hosts
+ *      client_fetch.c     blocks of other hosts                client_loaded.c    after the load of a model
  *      client_block.c     blocks of this host, by descriptor
  *      client_trust.c     are their bytes still verified?      client_pages.c     their pages in this process
  */
