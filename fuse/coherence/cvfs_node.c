@@ -33,7 +33,8 @@ struct cvfs_node {
     uint32_t opens, readers;
     uint32_t both;   /* opens for both reading and writing, as a shared mapping needs */
     int32_t backing; /* the backing id for passthrough; valid while the file is open and has_chosen */
-    bool has_chosen;
+    bool has_chosen : 1;
+    bool was_shared : 1;  /* the inode has had two opens at once */
     bool has_older_pages; /* the kernel may have older pages: no open of this version is known to have dropped them */
     uint16_t life;        /* how often the directory was removed here; part of its node id */
     bool is_back;         /* the kernel has looked the directory up again after a removal */
@@ -193,6 +194,7 @@ int cvfs_node_open(struct cvfs_nodes *n, const struct curvine_attr *attr, uint32
         if (node->opens++ == 0)
             s->idle--;
         node->both += both(flags);
+        node->was_shared |= node->opens > 1;
         node->readers += (flags & O_ACCMODE) != O_WRONLY;
     }
     pthread_mutex_unlock(&s->lock);
@@ -422,11 +424,11 @@ bool cvfs_node_changed(struct cvfs_nodes *n, uint64_t inode, uint64_t version, u
     return outdated;
 }
 
-bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode)
+bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode, bool is_unread)
 {
     struct cvfs_node_shard *s = shard_lock(n, inode);
     struct cvfs_node *node = *find(s, inode);
-    bool is_read = node && node->readers;
+    bool is_read = node && node->readers && (!is_unread || node->was_shared);
     if (node)
         node->version = 0;
     pthread_mutex_unlock(&s->lock);

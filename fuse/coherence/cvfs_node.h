@@ -118,8 +118,8 @@ void cvfs_node_refreshed(struct cvfs_nodes *n, uint64_t inode, uint32_t tid);
 void cvfs_node_returned(struct cvfs_nodes *n, uint64_t inode, uint32_t caller);
 
 /* Notes that a write has bypassed the kernel's pages. True: a reader has the inode open. The next open drops the pages
- * anyway. */
-bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode);
+ * anyway. is_unread: the writer's handle has created the file and has read nothing, so it counts as no reader. */
+bool cvfs_node_appended(struct cvfs_nodes *n, uint64_t inode, bool is_unread);
 
 /* Notes the inode's current mode, if it is open. */
 void cvfs_node_note_mode(struct cvfs_nodes *n, const struct curvine_attr *attr);

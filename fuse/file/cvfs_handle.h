@@ -33,6 +33,7 @@ struct cvfs_handle {
     int32_t backing;                   /* the id of the backing file from which the kernel reads by itself; 0: none */
     bool read_only;                    /* the handle's file never changes */
     bool around_pages;                 /* the handle bypasses the page cache, though the program did not request that */
+    _Atomic bool is_unread;            /* the handle has created a temporary file, and has had no READ */
     _Atomic bool moves_atime;          /* the next read moves the atime */
     struct curvine_file *_Atomic file; /* the open file; NULL for a directory, and from the RELEASE on */
     struct cvfs_dir *dir;              /* the open directory, if the handle is one */

@@ -162,6 +162,7 @@ static int handle_for(struct cvfs_request *r, uint32_t flags, int whole_fd, stru
     cvfs_note_plain(fs, &r->q.attr, r->start_ns, r->q.lease_ms);
     h->around_pages = appends_directly(flags) || fills_directly(r, flags) ||
                       (fs->options->direct_io && !h->read_only) || cvfs_size_reads_directly(fs, &r->q.attr, flags);
+    h->is_unread = is_temporary(r, flags);
     h->file = r->q.file;
     if (h->file && !h->read_only && cvfs_touched_ns(fs, h->inode) >= r->start_ns) {
         struct cvfs_eof *e = cvfs_node_lock(&fs->nodes, h->inode);
@@ -650,7 +651,7 @@ static void drop_old_pages(struct cvfs_request *r)
 {
     const struct fuse_write_in *in = r->arg;
     bool is_read = r->handle->around_pages && !(in->write_flags & CVFS_WRITE_CACHE) && r->scratch &&
-                   cvfs_node_appended(&r->fs->nodes, r->q.inode);
+                   cvfs_node_appended(&r->fs->nodes, r->q.inode, r->handle->is_unread);
     if (r->q.result < 0) {
         if (is_read)
             cvfs_forget_content(r->fs, r->q.inode, CVFS_EOF_NONE);

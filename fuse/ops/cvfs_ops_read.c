@@ -186,6 +186,8 @@ void cvfs_op_read(struct cvfs_request *r)
         cvfs_reply_error(r, -EINVAL);
         return;
     }
+    if (h->is_unread)
+        h->is_unread = false;
     if (atomic_load_explicit(&h->moves_atime, memory_order_relaxed)) {
         atomic_store_explicit(&h->moves_atime, r->fs->atimes.strict, memory_order_relaxed);
         cvfs_atime_note(&r->fs->atimes, h->inode);
