@@ -180,6 +180,7 @@ END
 @test "an upload that the bucket has lost between two attempts begins again" {
     begin --mode fs
     rm -r "$s3_data"/data/.sgwtmp/multipart/*
+    truncate -s $(((25 << 20) + 100)) file # the server hangs up on a long part, and the relay then loses its response
     finish
 }
 
