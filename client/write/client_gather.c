@@ -81,23 +81,6 @@ static bool fills_hole(const struct client_gather *g)
     return g->count && first_buffer(g)->io.in_place;
 }
 
-/* Returns the offset of the first buffered byte that the workers have not acknowledged. */
-static uint64_t unsent_from(const struct client_inode *in)
-{
-    const struct buffer *b = first_buffer(&in->writer->gather);
-    return b && b->io.in_place ? max(b->start, b->io.reached) : in->layout.size;
-}
-
-bool client_gather_is_overtaken(const struct client_inode *in, const struct msg_write_grant_response *a)
-{
-    if (!fills_hole(&in->writer->gather))
-        return in->writer->gather.count && a->attr.size > in->layout.size;
-    rec_for_each (extent, e, &a->layout.extents)
-        if (e.valid_length && ((uint64_t)e.block << in->layout.shift) + e.valid_length > unsent_from(in))
-            return true;
-    return a->attr.size != in->layout.size;
-}
-
 /* ---- ending ---- */
 
 static void free_memory(struct curvine *cv, struct buffer *b)
@@ -119,6 +102,8 @@ static void buffer_free(struct buffer *b)
         in->pending.gathered_end = 0;
         g->file = NULL;
         g->failed = g->last_try = false;
+    } else {
+        g->start = first_buffer(g)->start;
     }
     if (list_empty(&in->pending.writes))
         in->pending.size_next = in->layout.size;
@@ -142,7 +127,7 @@ void client_gather_drop(struct client_inode *in, int error)
     if (!in->pending.gathered_end)
         return;
     if (error) {
-        const uint64_t from = unsent_from(in), to = max(from, (uint64_t)in->pending.gathered_end);
+        const uint64_t from = client_stream_unsent_from(in), to = max(from, (uint64_t)in->pending.gathered_end);
         log_warn(error, "the last %llu bytes written to inode %llu are lost", (unsigned long long)(to - from),
                  (unsigned long long)in->inode);
         client_error(in, error);
@@ -178,7 +163,8 @@ static bool truncates_gathered(const struct client_inode *in)
 {
     list_for_each (e, &in->writer->barriers) {
         const struct curvine_request *q = container_of(e, struct client_call, lead.link)->request;
-        bool shrinks = q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE && q->size <= unsent_from(in);
+        bool shrinks =
+            q->op == CURVINE_SETATTR && q->valid & CURVINE_SET_SIZE && q->size <= client_stream_unsent_from(in);
         if (q->op != CURVINE_OPEN && !shrinks)
             return false;
     }
@@ -474,6 +460,7 @@ static void buffer_link(struct buffer *b, struct client_io *io)
     list_insert_after(io->order.prev, &b->io.order);
     list_push_back(&g->buffers, &b->link);
     g->count++;
+    g->start = first_buffer(g)->start;
     g->file = io->request->file;
     g->due_ns = loop_now(in->cv->loop) + HOLD_NS;
     client_inode_ref(in);

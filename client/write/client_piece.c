@@ -121,7 +121,7 @@ static void on_grant(struct client_master_call *m, int result)
         result = msg_write_grant_response_decode(m->response.p, m->response.n, &a);
     /* Fail if another host has written where our buffered bytes belong. The master may grant the block all the same,
      * since a new leader or session does not know that we had lost the write lease. */
-    if (result == 0 && client_gather_is_overtaken(in, &a))
+    if (result == 0 && client_stream_is_overtaken(in, &a))
         result = -CV_STALE_EPOCH;
     if (result == 0)
         result = client_grant_take(in, &a);

@@ -25,6 +25,31 @@ bool client_stream_is_current(const struct client_piece *p)
     return p->stream_round == p->in->writer->gather.round;
 }
 
+/* Returns the first buffer's write if the stream fills a hole below the file's size; else NULL. */
+static const struct client_io *first_in_hole(const struct client_inode *in)
+{
+    if (!in->writer->gather.count)
+        return NULL;
+    const struct client_io *io = list_entry(in->pending.writes.next, struct client_io, order);
+    return io->gathered && io->in_place ? io : NULL;
+}
+
+uint64_t client_stream_unsent_from(const struct client_inode *in)
+{
+    const struct client_io *io = first_in_hole(in);
+    return io ? max(in->writer->gather.start, io->reached) : in->layout.size;
+}
+
+bool client_stream_is_overtaken(const struct client_inode *in, const struct msg_write_grant_response *a)
+{
+    if (!first_in_hole(in))
+        return in->writer->gather.count && a->attr.size > in->layout.size;
+    rec_for_each (extent, e, &a->layout.extents)
+        if (e.valid_length && ((uint64_t)e.block << in->layout.shift) + e.valid_length > client_stream_unsent_from(in))
+            return true;
+    return a->attr.size != in->layout.size;
+}
+
 void client_stream_begin_round(struct client_inode *in)
 {
     in->writer->gather.round++;

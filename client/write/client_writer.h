@@ -41,6 +41,7 @@ struct client_write_lease {
 struct client_gather {
     struct list buffers; /* the buffers, in the order of their offsets */
     unsigned count;
+    uint64_t start;            /* the offset of the first buffer */
     struct curvine_file *file; /* the open file that wrote the buffers */
     uint64_t due_ns;           /* when the tick sends the buffers */
     bool failed;               /* sending the first buffer has failed */
@@ -284,11 +285,16 @@ void client_gather_push(struct client_inode *in); /* sends all buffers */
 void client_gather_flush(struct client_io *io);   /* sends all buffers, before a FLUSH, FSYNC or RELEASE */
 /* Returns true if buffered writes precede io. They are then being sent, and io waits in `where`. */
 bool client_gather_waits(struct client_io *io, struct list *where, void (*resume)(struct client_io *));
-/* Returns whether a grant shows that another host has written where the buffered bytes belong. */
-bool client_gather_is_overtaken(const struct client_inode *in, const struct msg_write_grant_response *a);
 /* Discards the buffers. error 0: the data is obsolete, not lost. */
 void client_gather_drop(struct client_inode *in, int error);
 void client_gather_tick(struct client_inode *in, uint64_t now_ns);
+
+/* ---- client_stream.c ---- */
+
+/* Returns the offset of the first buffered byte that the workers have not acknowledged. */
+uint64_t client_stream_unsent_from(const struct client_inode *in);
+/* Returns whether a grant shows that another host has written where the buffered bytes belong. */
+bool client_stream_is_overtaken(const struct client_inode *in, const struct msg_write_grant_response *a);
 
 /* ---- client_quota.c ---- */
 
