@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := all
 MAKEFLAGS += --no-builtin-rules
 
-VERSION := 0.7.0
+VERSION := 0.8.0
 SAN     ?=
 WERROR  ?=
 ifeq ($(origin CC),default)

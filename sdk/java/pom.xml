@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.curvine</groupId>
   <artifactId>curvine-hadoop</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
   <name>Curvine for Hadoop</name>
   <description>A Hadoop FileSystem for the Curvine file cache, with libcurvine inside</description>
   <licenses>

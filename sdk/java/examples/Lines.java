@@ -13,7 +13,7 @@ import org.apache.hadoop.fs.Path;
 /**
  * Counts the lines of the files in a directory, and writes the counts to a file.
  *
- * <pre>java -cp "curvine-hadoop-0.7.0.jar:$(hadoop classpath)" Lines.java cv:///data cv:///results/lines.txt</pre>
+ * <pre>java -cp "curvine-hadoop-0.8.0.jar:$(hadoop classpath)" Lines.java cv:///data cv:///results/lines.txt</pre>
  */
 public final class Lines {
     private Lines() {

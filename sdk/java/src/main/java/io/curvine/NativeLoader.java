@@ -19,7 +19,7 @@ import java.util.Locale;
  */
 final class NativeLoader {
     /** In the name of the resources, so that another version's jar on the class path cannot supply them. */
-    private static final String VERSION = "0.7.0";
+    private static final String VERSION = "0.8.0";
     private static final String LIBRARY = "libcurvine-jni.so";
     private static final String DIRECTORY_PROPERTY = "curvine.native.dir";
 
