@@ -24,7 +24,7 @@ static int parse_pages(const char *value, uint64_t *ret)
 
 static bool is_size(const char *value)
 {
-    return parse_size(value, &(uint64_t){}) == 0;
+    return parse_size(value, &(uint64_t){0}) == 0;
 }
 
 static bool is_size_or_start(const char *value)

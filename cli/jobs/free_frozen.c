@@ -90,7 +90,7 @@ static int resolve_paths(struct curvine *cv, char **paths, size_t count)
             walk(cv, directory, typed, &(unsigned){SYMLINKS_MAX});
         }
         snprintf(path, sizeof(path), "%s", directory);
-        walk(cv, path, slash + 1, &(unsigned){});
+        walk(cv, path, slash + 1, &(unsigned){0});
         free(*p);
         if (!(*p = strdup(path)))
             return -ENOMEM;

@@ -153,7 +153,7 @@ static int add_profile(struct reader *x, const char *text)
     };
     struct aws_profile a cleanup(aws_profile_fini) = {};
     struct buf plain cleanup(ufs_wipe) = {};
-    int r = utf8_read((const uint8_t *)text, strlen(text), &plain, &(uint32_t){}, x->why, sizeof(x->why));
+    int r = utf8_read((const uint8_t *)text, strlen(text), &plain, &(uint32_t){0}, x->why, sizeof(x->why));
     if (r < 0)
         return r;
     text = ufs_string(&plain);

@@ -106,7 +106,7 @@ int s3_get_tags(struct call *c)
     struct fields tags = {};
     struct object o;
     /* Always ask the bucket: no listing shows that others have changed the tags. */
-    int r = find_and_query(c, NULL, &o, &(int){});
+    int r = find_and_query(c, NULL, &o, &(int){0});
     if (r < 0)
         return r;
     const char *text = fields_get(&o.record.fields, FIELD_TAGS);

@@ -230,7 +230,7 @@ static void take_rights(struct publishing *p, const struct meta_inode *model)
         i->mtime_ns = model->mtime_ns;
         i->atime_ns = model->atime_ns;
     }
-    copy_xattrs(p, model, &(uint64_t){}, true);
+    copy_xattrs(p, model, &(uint64_t){0}, true);
     writeback_xattr_change_put(p->u, i, &p->xattr_changes);
 }
 

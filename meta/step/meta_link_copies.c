@@ -44,7 +44,7 @@ static int check_member(struct run *u, uint64_t inode)
     const uint32_t mark = texts_mark(u);
     int r = read_inode(u, inode, &i);
     if (r == 0)
-        r = i.nlink ? read_group(u, &i, group, &(uint32_t){}) : -ENOENT;
+        r = i.nlink ? read_group(u, &i, group, &(uint32_t){0}) : -ENOENT;
     texts_release(u, mark);
     return r;
 }

@@ -118,7 +118,7 @@ bool thread_sem_wait(sem_t *sem, uint64_t until_ns)
         if (errno != EINTR)
             return false;
     sem_getvalue(sem,
-                 &(int){}); /* the thread sanitizer knows this call as a synchronisation, but not sem_clockwait() */
+                 &(int){0}); /* the thread sanitizer knows this call as a synchronisation, but not sem_clockwait() */
     return true;
 }
 

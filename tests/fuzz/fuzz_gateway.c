@@ -66,7 +66,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     default:
         (void)auth_token_parse(text, &(struct auth_token){});
         (void)checksum_parse(CHECKSUM_SHA512, text, &(struct checksum_value){});
-        (void)parse_date(text, &(int64_t){});
+        (void)parse_date(text, &(int64_t){0});
         record_parse(text, &arena, &record);
         (void)etag_matches(text, tag_of(&(struct curvine_attr){}, record.tag).etag);
     }

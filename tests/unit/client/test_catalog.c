@@ -252,14 +252,14 @@ TEST(a_name_that_a_head_has_found_serves_only_those_who_open_it)
     put_entry(c, (struct rec_catalog_entry){.attr = {.inode = PAGE, .flags = ATTR_UNCHECKED}}, 1, 1);
     const struct text name = name_of(PAGE);
     struct curvine_request q = {.op = CURVINE_LOOKUP, .inode = DIRECTORY, .name = {name.p, name.n}};
-    ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){}));
+    ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
     q.flags = CLIENT_LOOKUP_FOR_OPEN;
-    ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){}));
+    ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
     q.flags = 0;
     client_catalog_learn(c, PAGE, ATTR_UNCHECKED, true);
-    ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){}));
+    ck_assert(!client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}));
     client_catalog_learn(c, PAGE, 0, false);
-    ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){}) && !q.attr.flags);
+    ck_assert(client_catalog_serve(c, &q, 1, UINT64_MAX, &(bool){0}) && !q.attr.flags);
     client_catalog_free(c);
 }
 

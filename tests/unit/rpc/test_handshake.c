@@ -433,7 +433,7 @@ static int count_challenges(const int *greeted, int n)
 {
     int count = 0;
     for (int i = 0; i < n; i++)
-        count += recv(greeted[i], &(char){}, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
+        count += recv(greeted[i], &(char){0}, 1, MSG_PEEK | MSG_DONTWAIT) == 1;
     return count;
 }
 

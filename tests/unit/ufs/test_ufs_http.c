@@ -330,7 +330,7 @@ static void race(int winner)
     answer(fds[winner], 3 * MIB);
     expect_bytes(&calls[0], 3 * MIB);
     ck_assert(calls[0].q.resent);
-    ck_assert_int_le(read(fds[!winner], &(char){}, 1), 0);
+    ck_assert_int_le(read(fds[!winner], &(char){0}, 1), 0);
     end();
 }
 
@@ -349,7 +349,7 @@ TEST(a_second_request_that_fails_does_not_end_the_first)
     int fds[2];
     begin_race(0, fds);
     shutdown(fds[1], SHUT_WR);
-    ck_assert_int_le(read(fds[1], &(char){}, 1), 0);
+    ck_assert_int_le(read(fds[1], &(char){0}, 1), 0);
     answer(fds[0], MIB);
     expect_bytes(&calls[0], MIB);
     end();
@@ -359,7 +359,7 @@ TEST(at_the_limit_of_the_user_the_second_request_replaces_the_first)
 {
     int fds[2];
     begin_race(1, fds);
-    ck_assert_int_le(read(fds[0], &(char){}, 1), 0);
+    ck_assert_int_le(read(fds[0], &(char){0}, 1), 0);
     answer(fds[1], MIB);
     expect_bytes(&calls[0], MIB);
     end();

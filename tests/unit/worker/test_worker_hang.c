@@ -31,7 +31,7 @@ static void begin_with(unsigned slots, const char *disk_timeout)
     ck_ok(worker_volumes_set_dirs(core->volumes, &(struct option_list){(char *[]){dirs[0], dirs[1]}, 2}, NULL));
     until(core->volumes->tiers == TIER_SET_DISKS && core->registered);
     hang_settle(core->volumes);
-    ck_ok(block_store_file_id(first->store, &(uint64_t){})); /* the first one may write the mark of the index */
+    ck_ok(block_store_file_id(first->store, &(uint64_t){0})); /* the first one may write the mark of the index */
     peer_begin(&p, g.socket, SESSION);
 }
 
