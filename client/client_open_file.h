@@ -24,7 +24,16 @@ enum client_shortcut {
     CLIENT_ADVISE_WHOLE,
     /* CURVINE_ADVISE: it gets the descriptor for the block whose index is in `offset`, for curvine_extents(). */
     CLIENT_ADVISE_DIRECT,
+    /* CURVINE_ADVISE, after the load of a model: it succeeds if this host's worker has gathered all blocks, so that the
+     * caller may drop its own pages. Errors: -ENODATA. */
+    CLIENT_ADVISE_GATHERED,
+    /* CURVINE_ADVISE, after the load of a model: the caller keeps its pages, so the worker drops its own, in the
+     * background. It keeps those that other hosts read from it. Errors: -ENODATA nothing was gathered. */
+    CLIENT_ADVISE_DELIVERED,
 };
+
+/* Returns whether the file's readers have read nearly all of it, in jumps. Any thread. */
+bool client_file_was_loaded(const struct curvine_file *file);
 
 /* Does the content of this file come from a store, with its beginning not cached here? Then the object may have changed
  * since its name was looked up, and the first read would fail with -CV_STALE_IDENTITY. So an open by name reads one

@@ -616,6 +616,7 @@ static inline bool has_ufs(const struct run *u, uint32_t attachment)
 
 /* Is the attachment in mode cache, where the store is authoritative? */
 bool is_cached(const struct run *u, uint32_t attachment);
+uint32_t attachment_prefetch_flags(const struct run *u, uint32_t attachment); /* LAYOUT_PREFETCH, LAYOUT_GATHER or 0 */
 bool allows_prefetch(const struct run *u, uint32_t attachment);      /* may content be fetched speculatively? */
 uint64_t max_staleness_ns(const struct run *u, uint32_t attachment); /* UINT64_MAX: metadata never goes stale */
 /* Is the attachment in mode fs, where the namespace is authoritative? */

@@ -7,7 +7,6 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/client_loaded.h"
 #include "client/cache/client_stamp.h"
 #include "client/client_open_file.h"
 #include "client/content/client_content.h"

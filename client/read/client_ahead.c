@@ -52,7 +52,6 @@
 #include "base/clock.h"
 #include "client/read/client_read.h"
 #include "attachment/attachment_prefetch.h"
-#include "wire/load_flags.h"
 #include "wire/meta_flags.h"
 
 #define AHEAD_FIRST  (512u << 10)

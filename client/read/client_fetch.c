@@ -17,7 +17,6 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/read/client_read.h"
-#include "wire/load_flags.h"
 
 #define PAUSE_MIN_MS 10
 #define PAUSE_MAX_MS 500

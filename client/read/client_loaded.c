@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tells this host's worker which blocks a mount's page cache has after the load of a model: see client_loaded.h. */
-#include "client/client_loaded.h"
-
+/*
+ * Lets a mount end the load of a model with one copy of it in the page cache. During the load there are two: the file
+ * of this host's worker, in which the model is gathered (client_ahead.c), and the mount's own pages.
+ */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "client/client_open_file.h"
 #include "client/read/client_read.h"
-#include "wire/load_flags.h"
 
 #define CALL_MS 30000
 

@@ -256,6 +256,10 @@ struct client_direct {
 };
 
 void client_direct(struct client_io *io);
+
+/* ---- client_loaded.c ---- */
+
+void client_loaded_advise(struct client_io *io);  /* CLIENT_ADVISE_GATHERED and CLIENT_ADVISE_DELIVERED */
 void client_direct_free(struct client_direct *d); /* NULL is fine */
 
 /* ---- client_delivery.c ---- */

@@ -10,7 +10,6 @@
 #include "base/error.h"
 #include "base/io_order.h"
 #include "base/log.h"
-#include "client/client_loaded.h"
 #include "client/client_open_file.h"
 #include "client/session/client_report.h"
 #include "fuse/ops/cvfs_ops.h"

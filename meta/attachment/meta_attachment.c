@@ -8,11 +8,9 @@
  * The row's flag `written` says that content or names below have changed since attaching. It may be set needlessly, but
  * is never missing.
  */
-#include "meta/meta_prefetch.h"
 #include "meta/meta_core.h"
 #include "meta/meta_staleness.h"
 #include "attachment/attachment_prefetch.h"
-#include "wire/load_flags.h"
 #include "wire/meta_flags.h"
 #include "attachment/tier.h"
 

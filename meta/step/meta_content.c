@@ -23,7 +23,6 @@
  * A new file may use the epoch of its creation for its first grant. So a truncation before that grant covers no epoch,
  * and a saved file gives that epoch up.
  */
-#include "meta/meta_prefetch.h"
 #include "meta/lease/meta_pause.h"
 #include "meta/lease/meta_overwrite.h"
 #include "meta/meta_replica.h"

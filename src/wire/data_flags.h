@@ -31,6 +31,12 @@ enum block_request_flag {
     /* In block_read and block_fill: during a long fetch from the store, the worker may respond -CV_STORE_WORKS to show
      * that the fetch makes progress. The client then retries. */
     BLOCK_PATIENT = 1 << 24,
+    /* In block_read: nobody writes the file, and the reader retries with BLOCK_VERIFY after a wrong checksum. So the
+     * worker may compute the checksum first, and send the bytes from its file later. Workers of 0.7 ignore it. */
+    BLOCK_FINISHED = 1 << 28,
+    /* In block_fill, with BLOCK_GUESS: a mount's page cache has this block now. The worker fetches nothing, and drops
+     * its own pages of it. Workers of 0.7 ignore it. */
+    BLOCK_DELIVERED = 1 << 29,
 };
 
 /* From this bit on, block_fill.flags has the set of tiers (attachment/tier.h) that should hold the block. */

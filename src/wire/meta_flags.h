@@ -106,6 +106,7 @@ enum layout_flag {
      * cannot free the space of a cache file that is open. */
     LAYOUT_SPILLS = 1024,
     LAYOUT_FINISHED = 2048, /* nobody has the written file open for writing, so hosts may copy it: written_copy.h */
+    LAYOUT_GATHER = 4096,   /* without LAYOUT_PREFETCH: a reader may still gather a file that it is loading */
 };
 
 /* The bits of write_commit.valid. */

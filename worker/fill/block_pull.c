@@ -5,7 +5,6 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/rpc/client_read_response.h"
-#include "wire/load_flags.h"
 
 /* Verify and take a chunk from the peer's response. Runs on a store loop. */
 static int receive(struct peer_call *call, const struct rpc_frame *f)

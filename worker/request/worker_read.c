@@ -18,7 +18,6 @@
 #include "base/hash.h"
 #include "base/disk/page_cache.h"
 #include "rpc/rpc_buffer.h"
-#include "wire/load_flags.h"
 #include "worker/block/disk/block_io.h"
 #include "worker/fill/reader_trees.h"
 #include "worker/request/worker_request.h"

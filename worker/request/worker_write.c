@@ -18,7 +18,6 @@
 #include "base/cleanup.h"
 #include "worker/block/disk/block_io.h"
 #include "worker/fill/fill_prefetch.h"
-#include "wire/load_flags.h"
 #include "wire/write_clock.h"
 #include "worker/fill/host_copies.h"
 #include "worker/request/worker_request.h"
