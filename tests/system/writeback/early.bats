@@ -177,6 +177,30 @@ END
     changes_uploaded_part 'os.ftruncate(fd, 14 << 20); os.pwrite(fd, data[:2 << 20], 14 << 20)'
 }
 
+@test "a part travels again if another host overwrites it, which has opened the file while it was empty" {
+    far_start
+    open_file --mode fs
+    c mount :/s again 3>&- 7>&-
+    python3 - "$s3_data/data" <<'END'
+import glob, os, sys, time
+data, first = bytearray(open("file", "rb").read()), os.open("m/shared", os.O_WRONLY | os.O_CREAT, 0o644)
+second = os.open("again/shared", os.O_WRONLY)
+os.write(first, data[:16 << 20])
+deadline = time.monotonic() + 30
+while len(glob.glob(sys.argv[1] + "/.sgwtmp/multipart/*/*/[0-9]")) < 3:
+    assert time.monotonic() < deadline
+    time.sleep(0.05)
+data[:6] = b"header"
+os.write(second, data[:6])
+os.close(second)
+os.write(first, data[16 << 20:])
+os.close(first)
+open("wanted", "wb").write(data)
+END
+    c sync flush :/s
+    cmp wanted "$s3_data/data/shared"
+}
+
 @test "an upload that the bucket has lost between two attempts begins again" {
     begin --mode fs
     rm -r "$s3_data"/data/.sgwtmp/multipart/*
