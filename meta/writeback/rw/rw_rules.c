@@ -274,8 +274,10 @@ static int plan_next(struct writeback_item *t, bool early, struct rw_plan *p)
     *p = (struct rw_plan){.due_ns = writeback_recheck_ns(t), .early = early};
     if (writeback_intent_is_over(t->u, &t->row))
         return plan_withdrawal(t, p);
-    /* The intent is met, or its condition has failed. Wait for the client's retry, which ends the intent. */
-    if (t->row.intent && (writeback_intent_is_met(t) || (t->row.condition && t->row.error)))
+    /* The intent is met, or its condition has failed. Wait for the client's retry, which ends the intent. But new rights
+     * of a renamed directory go first: the files below wait for them (rule 6), and the rename waits for those files. */
+    const bool owes_rights = t->row.intent == INTENT_MOVE && guard_lags(t);
+    if (t->row.intent && ((writeback_intent_is_met(t) && !owes_rights) || (t->row.condition && t->row.error)))
         return plan_action(p, RW_WAIT);
     if (has_stale_obsolete(t))
         return plan_deletion(t, p, t->row.obsolete_key);

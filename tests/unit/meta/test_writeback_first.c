@@ -120,13 +120,18 @@ static bool refuses_private(struct world *w, const struct task *t)
     return is_it && !(t->flags & WRITEBACK_CHECK);
 }
 
+static void user_changes_mode_of_x(struct world *w, uint32_t mode)
+{
+    DO(w, setattr, .inode = inode_at(w, TEXT("x")), .valid = SETATTR_MODE, .mode = mode);
+    find(w->names, "x/")->mode = S_IFDIR | mode;
+}
+
 STORY(nothing_arrives_before_its_private_directory)
 {
     preload_all(w);
     w->refuses = refuses_private;
     private_key = "x/";
-    DO(w, setattr, .inode = inode_at(w, TEXT("x")), .valid = SETATTR_MODE, .mode = 0700);
-    find(w->names, "x/")->mode = S_IFDIR | 0700;
+    user_changes_mode_of_x(w, 0700);
     user_save(w, "x/y/new", 1);
     EXPECT(w, is_again(user_calls(w, &(struct call){RENAME, "a", "x/y/b"})), "it did not wait");
     work_for(w, 3000);
@@ -136,6 +141,23 @@ STORY(nothing_arrives_before_its_private_directory)
     EXPECT(w, user_waits(w, (struct call){RENAME, "x/", "z/"}) == -EACCES, "not refused");
     w->refuses = NULL;
     EXPECT(w, user_waits(w, (struct call){RENAME, "x/", "z/"}) == 0, "not renamed");
+    check_all(w);
+}
+
+STORY(a_private_directory_gets_new_rights_during_its_rename)
+{
+    struct call rename = {RENAME, "x/", "z/"};
+    preload_all(w);
+    user_changes_mode_of_x(w, 0750);
+    settle(w);
+    for (int round = 0; !find(w->bucket, "z/"); round++) {
+        EXPECT(w, round < 100 && is_again(user_calls(w, &rename)), "it did not wait");
+        work(w);
+        pass_time(w, 60);
+    }
+    EXPECT(w, !find(w->bucket, "z/a"), "nothing is left to move");
+    user_changes_mode_of_x(w, 0700);
+    EXPECT(w, user_waits(w, rename) == 0, "not renamed");
     check_all(w);
 }
 
