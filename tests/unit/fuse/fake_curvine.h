@@ -229,6 +229,11 @@ void client_report_read(struct curvine *cv, uint64_t inode, uint64_t bytes)
 {
 }
 
+bool client_file_was_loaded(const struct curvine_file *file)
+{
+    return false;
+}
+
 int client_file_whole(const struct curvine_file *file)
 {
     return -1;
