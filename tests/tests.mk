@@ -43,8 +43,9 @@ servers:
 	@tests/support/tools/install-jq || echo "the tests use the slower jq of this system"
 
 ##@ Tests
-# Debian's RocksDB is not built for the thread sanitizer: tests with it say so.
-unit_sources := $(if $(filter thread,$(SAN)),$(shell grep -L 'not for the thread sanitizer' tests/unit/*/test_*.c),\
+# Debian's RocksDB is not built for the thread sanitizer: tests with it say so, in a comment that may span lines.
+not_for_tsan := -zP 'not\W+for\W+the\W+thread\W+sanitizer' tests/unit/*/test_*.c
+unit_sources := $(if $(filter thread,$(SAN)),$(shell grep -L $(not_for_tsan)),\
     $(wildcard tests/unit/*/test_*.c))
 # The thread sanitizer finds nothing in a program that cannot start a thread. The ordinary build, where there is one, tells which those are.
 threadless := $(if $(filter thread,$(SAN)),$(shell for c in $(unit_sources); do t=build/test/$$(basename $$c .c); \
@@ -114,7 +115,7 @@ san-long: unit-build ## the same with the slowest unit tests, all seeds and muta
 unit-threads: ## the unit tests that use RocksDB or libfabric, under the thread sanitizer
 	@TSAN_OPTIONS=suppressions=$(abspath tests/stress/rocksdb.suppress):die_after_fork=0:atexit_sleep_ms=0 \
 	    GLIBC_TUNABLES=glibc.pthread.stack_cache_size=0x40000000 $(MAKE) --no-print-directory SAN=thread unit \
-	    T="$(or $(T),$(patsubst test_%.c,%,$(notdir $(shell grep -l 'not for the thread sanitizer' tests/unit/*/test_*.c))))"
+	    T="$(or $(T),$(patsubst test_%.c,%,$(notdir $(shell grep -l $(not_for_tsan)))))"
 
 run_bats = CV_BIN=$(abspath $(O))/bin tests/support/run-bats
 .PHONY: bats bats-quick bats-long
