@@ -43,9 +43,12 @@ python-long: python-wheel $(if $(CV_BIN),,$(programs)) ## the package with PyTor
 python-tools: python-wheel $(if $(CV_BIN),,$(programs)) ## the package beside s3fs, and in the latest data and training tools (7 GB)
 	$(Q)cd $(py) && CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) $(CURDIR)/sdk/python/tests/tools/run $(py)/dist/*.whl
 
-python-free: build/lib/libcurvine.a $(if $(CV_BIN),,$(programs)) ## install and test the package on a free-threaded Python; needs micromamba
+$(py)/free/ready: sdk/python/python.mk
+	$(Q)rm -rf $(@D) && micromamba create -q -y -p $(@D) --override-channels -c conda-forge python-freethreading=3.14.3 pip
+	@touch $@
+
+python-free: $(py)/free/ready build/lib/libcurvine.a $(if $(CV_BIN),,$(programs)) ## install and test the package on a free-threaded Python; needs micromamba
 	@tests/s3/install > /dev/null
-	$(Q)[ -x $(py)/free/bin/python ] || micromamba create -q -y -p $(py)/free --override-channels -c conda-forge python-freethreading pip
 	@rm -rf sdk/python/build
 	+$(Q)$(py)/free/bin/python -m pip install -q --disable-pip-version-check --root-user-action ignore ./sdk/python \
 	    $$(grep -E '^(fsspec|pandas|pyarrow|pytest|requests|s3fs)=' sdk/python/requirements-dev.txt)
