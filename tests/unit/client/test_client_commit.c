@@ -6,6 +6,7 @@
 #include "client/client_open_file.h"
 #include "client/core/client_inode.h"
 #include "client/write/client_write.h"
+#include "client/write/client_writer.h"
 #include "tests/unit/client/client_tick.h"
 #include "wire/objects.h"
 
@@ -31,42 +32,43 @@ TEST(what_waits_to_be_appended_goes_behind_the_new_end)
     rig_stop(&rig);
 }
 
+static int size_committed(void *file)
+{
+    return (int)((struct curvine_file *)file)->inode->writer->committed_size;
+}
+
 /* The time of this tick is before the first write, so only the file's growth can start a commit. */
-static int tick_commits(void *file)
+static int tick_early(void *file)
 {
-    struct client_inode *in = ((struct curvine_file *)file)->inode;
-    client_writer_tick(in, 0);
-    return in->pending.commit_call != NULL;
+    client_writer_tick(((struct curvine_file *)file)->inode, 0);
+    return 0;
 }
 
-static int is_drained(void *file)
+TEST(a_file_for_a_bucket_commits_its_first_part_at_once_and_later_ones_at_the_next_tick)
 {
-    return list_empty(&((struct curvine_file *)file)->inode->pending.writes);
-}
-
-static bool commits_after(uint32_t attr_flags, size_t size)
-{
-    static char bytes[2 << 20];
-    rig_start(&rig, 1, 1, true);
-    rig.attr_flags = attr_flags;
-    struct curvine *cv = rig_client(&rig);
-    struct curvine_file *f = rig_open_file(cv, 0, O_RDWR | O_DIRECT);
-    loop_call(cv->loop, stop_tick, cv);
-    ck_assert_int_eq(curvine_pwrite(f, bytes, size, 0), size);
-    ck_assert(loop_call(cv->loop, is_drained, f));
-    const bool commits = loop_call(cv->loop, tick_commits, f);
-    ck_assert_int_eq(curvine_file_close(f), 0);
-    curvine_close(cv);
-    rig_stop(&rig);
-    return commits;
-}
-
-TEST(the_first_tick_after_a_whole_part_commits_a_file_for_a_bucket)
-{
+    enum { PART = 2 << 20 };
+    static char bytes[PART];
     ck_assert_int_eq(bounds_lower("writeback_early_bytes=2097152"), 0);
-    ck_assert(commits_after(ATTR_IN_BUCKET, 2 << 20));
-    ck_assert(!commits_after(ATTR_IN_BUCKET, 1 << 20));
-    ck_assert(!commits_after(0, 2 << 20));
+    for (int in_bucket = 0; in_bucket < 2; in_bucket++) {
+        rig_start(&rig, 1, 1, true);
+        rig.attr_flags = in_bucket ? ATTR_IN_BUCKET : 0;
+        struct curvine *cv = rig_client(&rig);
+        struct curvine_file *f = rig_open_file(cv, 0, O_RDWR | O_DIRECT);
+        loop_call(cv->loop, stop_tick, cv);
+        ck_assert_int_eq(curvine_pwrite(f, bytes, PART, 0), PART);
+        ck_assert_int_eq(loop_call(cv->loop, size_committed, f), in_bucket ? PART : 0);
+        ck_assert_int_eq(rig_flush(cv, f), 0);
+        ck_assert_int_eq(curvine_pwrite(f, bytes, PART / 2, PART), PART / 2);
+        loop_call(cv->loop, tick_early, f);
+        ck_assert_int_eq(loop_call(cv->loop, size_committed, f), PART);
+        ck_assert_int_eq(curvine_pwrite(f, bytes, PART / 2, PART + PART / 2), PART / 2);
+        ck_assert_int_eq(loop_call(cv->loop, size_committed, f), PART);
+        loop_call(cv->loop, tick_early, f);
+        ck_assert_int_eq(loop_call(cv->loop, size_committed, f), in_bucket ? 2 * PART : PART);
+        ck_assert_int_eq(curvine_file_close(f), 0);
+        curvine_close(cv);
+        rig_stop(&rig);
+    }
 }
 
 TEST(files_are_opened_again_for_a_leader_that_knows_no_handles)
