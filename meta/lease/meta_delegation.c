@@ -158,16 +158,18 @@ static bool call_if_owner(void *arg, struct session *s)
     return true;
 }
 
-static bool is_about_all(const struct meta_request *q)
+static bool is_about_all(const struct run *u)
 {
+    const struct meta_request *q = u->q;
     switch (q->type) {
     case MSG_attachment_remove:
     case MSG_attachment_set:
     case MSG_worker_duty:
     case MSG_evict:
     case MSG_fsck_repair:
-    case MSG_trash_keep:
-    case MSG_trash_list: return true;
+    case MSG_trash_keep: return true;
+    /* An --rw attachment has no delegations, and the leader lists its trash every second. */
+    case MSG_trash_list: return !is_cached(u, q->message.trash_list.attachment);
     case MSG_writeback_status: return q->message.writeback_status.calls_in;
     default: return false;
     }
@@ -176,7 +178,7 @@ static bool is_about_all(const struct meta_request *q)
 bool delegation_must_wait_for_all(struct run *u)
 {
     struct owners_walk w = {.u = u};
-    if (!is_about_all(u->q))
+    if (!is_about_all(u))
         return false;
     session_each(&u->m->sessions, call_if_owner, &w);
     if (w.result)

@@ -48,6 +48,19 @@ make_tree() {
     [ "$(stat -c %a "$A/d/copy/f")" = 640 ]
 }
 
+# The leader itself makes that request every second, to find the losers of write conflicts.
+@test "listing the trash of an --rw attachment recalls no directory" {
+    hosts_up
+    mkdir store
+    c mount "file://$PWD/store" :/rw --rw
+    claim d
+    c trash list :/rw
+    freeze master
+    timeout $((10 * ${CV_PATIENCE:-1})) mkdir "$A/d/x" || refused=1
+    thaw
+    [ -z "${refused:-}" ]
+}
+
 log_index() { master_metric curvine_master_committed_index; }
 log_has_passed() { [ "$(log_index)" -gt "$1" ]; }
 
