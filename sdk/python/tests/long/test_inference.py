@@ -14,8 +14,10 @@ MODEL = "sentence-transformers/all-MiniLM-L6-v2"
 
 
 @pytest.fixture
-def original(bucket, home):
+def original(bucket, home, monkeypatch):
     """The model's directory on the local disk. It is also attached at home/model."""
+    # Users of a mirror may set a timeout of years, which overflows in the client's poll().
+    monkeypatch.setattr(huggingface_hub.constants, "HF_HUB_ETAG_TIMEOUT", min(huggingface_hub.constants.HF_HUB_ETAG_TIMEOUT, 86400))
     huggingface_hub.snapshot_download(MODEL, allow_patterns=["config.json", "model.safetensors", "tokenizer*.json"],
                                       local_dir=bucket.directory / "model")
     curvine.attach(f"{bucket.url}/model", f"{home}/model", params=bucket.params)
