@@ -3,7 +3,8 @@
  * Throttles writers of scratch space with --evict, so that it stays within this volume's part of the limit. The leader
  * counts only the committed bytes of files that have names. A volume also holds what is being written, and deleted
  * files until a heartbeat reports them. Both grow with the rate of writing. So beyond its part, the scratch space may
- * take only free space, and then writes wait.
+ * take only free space, and then writes wait. Writes that are already running do not count, so each disk thread may
+ * exceed the part by one write.
  *
  * It can happen that nothing is about to be deleted: the files are open, or the other workers hold less than their
  * parts. Writers must not fail for that. So the part grows by a quarter each time that they have waited in vain, and

@@ -5,6 +5,9 @@ load ../lib
 load ../gateway
 
 begin() { # WORKERS, MiB OF THE MODEL, MiB OF THE LIMIT
+    # Each disk thread may exceed the limit by one write, and the 32 of the default would fill half of this cache.
+    echo 'worker: {disk_threads: 4}' >options.yaml
+    export CV_TEST_DEFAULTS=$PWD/options.yaml
     cluster_start --workers "$1" --capacity 64MiB
     mkdir models values
     head -c "$2M" /dev/urandom | split -b 2M - models/
