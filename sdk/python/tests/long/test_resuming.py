@@ -4,8 +4,10 @@ import os
 import re
 import shutil
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
+import accelerate.state
 import numpy
 import orbax.checkpoint as ocp
 import pytest
@@ -14,6 +16,13 @@ import torch.distributed.checkpoint as dcp
 import transformers
 
 ADVICE = (Path(__file__).resolve().parents[4] / "docs/guides/checkpoints.md").read_text().partition("## Resuming")[2]
+
+
+@pytest.fixture(autouse=True)
+def forget_the_accelerator() -> Iterator[None]:
+    """A Trainer leaves one in the process. The datasets of later tests would find it, and refuse to divide their files."""
+    yield
+    accelerate.state.AcceleratorState._reset_state(reset_partial_state=True)
 
 
 @pytest.fixture
