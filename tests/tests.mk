@@ -378,7 +378,7 @@ lint-scripts:
 	@shellcheck --external-sources --severity=warning $(call scripts,bash|bats|/bin/sh) $(shell git ls-files '*.bash')
 	@flake8 $(call scripts,python3) tests/system/*.py tests/system/posix/*.py tests/external/gateway/*.py tests/external/engines/*.py tests/external/suites/*.py tests/bench/runner tests/s3/*.py tests/external/sdk/*.py tests/clouds/mocks tests/stress/campaign tests/stress/growth tests/stress/thresholds tests/support/tools/model
 	@mypy --strict --scripts-are-modules --no-error-summary --cache-dir $(O)/lint/mypy tests/support/run-bats tests/lint/check-assertions tests/lint/check-versions \
-	    tests/support/affected tests/support/mutants/mutate tests/lint/check-text tests/lint/check-flags tests/lint/check-words packaging/site/gather tests/s3/*.py tests/s3/fault-proxy tests/s3/mock-s3 \
+	    tests/support/affected tests/support/compare-price tests/support/mutants/mutate tests/lint/check-text tests/lint/check-flags tests/lint/check-words packaging/site/gather tests/s3/*.py tests/s3/fault-proxy tests/s3/mock-s3 \
 	    tests/bench/runner $(filter tests/bench/%,$(call scripts,python3)) \
 	    tests/lint/check-links tests/lint/check-commands tests/lint/check-size tests/external/gateway/gateway_client.py tests/external/gateway/cases tests/external/gateway/attached tests/external/gateway/differential tests/external/gateway/other-writer
 	@MYPYPATH=tests/bench:tests/external/gateway mypy --strict --no-error-summary --cache-dir $(O)/lint/mypy --exclude sampler.py tests/stress/growth tests/stress/thresholds

@@ -28,6 +28,7 @@ query_agrees() { # HEADING
     counted cold sql lake "$1" last
     counted warm sql lake "$1" last
     compare "ClickHouse, $1"
+    priced "ClickHouse: $1"
 }
 
 @test "Parquet files give the results of a direct run, through the gateway and a mount" {

@@ -7,6 +7,7 @@
 #   chill OPTION...               attach "lake" anew, so that the cluster knows neither its names nor its data
 #   counted RUN CMD...            run CMD with its output to RUN.out, and count the bucket's requests
 #   compare WHAT                  the runs "direct", "cold" and "warm" agree, and only the cold one fetched; prints their requests
+#   priced ROW                    docs/internals/prices.md has the requests of those runs; GOLDEN=write writes them
 # shellcheck disable=SC2154
 
 setup_file() {
@@ -69,4 +70,8 @@ compare() {
     diff direct.out warm.out
     [ "${fetches[cold]}" -gt 0 ]
     [ "${fetches[warm]}" = 0 ]
+}
+
+priced() {
+    "$CV_ROOT/tests/support/compare-price" query "$1" "${requests[direct]}" "${requests[cold]}" "${requests[warm]}"
 }

@@ -16,7 +16,6 @@ import curvine
 from test_unchanged import CATALOG, TABLE
 
 ROOT = Path(__file__).resolve().parents[4]
-PAGE = ROOT / "docs/internals/prices.md"
 LIST = 12.5  # GETs, at the prices of S3. A HEAD costs one
 LOOK_UP = LIST + 1
 STALENESS_S = 6
@@ -60,15 +59,7 @@ END = "\nimport os; os._exit(0)"  # pyarrow often aborts in Python's shutdown
 
 
 def compare_row(table: str, name: str, *figures: str) -> None:
-    """The table is named by its first cell. Further cells of the row explain the figures, and stay."""
-    page = PAGE.read_text()
-    row = re.search(rf"(?m)^\| {table} \|.*\n(?:\|.*\n)*?\| {re.escape(name)} \|((?:[^|\n]*\|){{{len(figures)}}})", page)
-    assert row, f"{PAGE} has no row '{name}' in its table '{table}'"
-    found = "".join(f" {figure} |" for figure in figures)
-    if os.environ.get("GOLDEN") == "write":
-        PAGE.write_text(page[:row.start(1)] + found + page[row.end(1):])
-    else:
-        assert found == row[1], f"{table}, {name}: if the new price is right, run this test with GOLDEN=write"
+    subprocess.run([ROOT / "tests/support/compare-price", table, name, *figures], check=True)
 
 
 @pytest.fixture
