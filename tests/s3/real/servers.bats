@@ -75,6 +75,7 @@ check_all() { # HAS_VERSIONS
 @test "MinIO, with only the five usual rights" {
     start_minio
     keep_rights "$USUAL_POLICY"
+    s3_params+=(--param tags=none)
     store_lacks=further-rights check_all false
 }
 
@@ -84,6 +85,7 @@ check_all() { # HAS_VERSIONS
     writes=$(grep 'write at all' "$guide" | grep -o 's3:[A-Za-z]*' | jq -Rn '[inputs]')
     start_minio
     keep_rights "$(jq --argjson writes "$writes" '.Statement[1].Action |= [.] + $writes' <<<"$reading")"
+    s3_params+=(--param tags=none) # as the guide says for these rights
     check_large_files
     c umount m
     c umount -y --wait :/set
