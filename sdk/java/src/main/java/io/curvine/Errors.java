@@ -29,6 +29,10 @@ final class Errors {
     static final int ETIMEDOUT = -110;
     static final int EHOSTUNREACH = -113;
 
+    /** Trino's Hive connector writes below this path, and then renames the files into the table. */
+    private static final String TRINO_STAGING = "/tmp/presto-";
+    private static final String TRINO_ADVICE = ". For Trino, set hive.temporary-staging-directory-enabled=false";
+
     private Errors() {
     }
 
@@ -61,7 +65,7 @@ final class Errors {
     static IOException of(int code, String message) {
         switch (-Native.errnoOf(code)) {
             case ENOENT:
-                return new FileNotFoundException(message);
+                return new FileNotFoundException(message.contains(TRINO_STAGING) ? message + TRINO_ADVICE : message);
             case EEXIST:
             case EISDIR:
                 return new FileAlreadyExistsException(message);
@@ -77,8 +81,7 @@ final class Errors {
                 return new SocketTimeoutException(message);
             case EXDEV:
                 return new IOException(message + ". A rename stays within one attachment, and"
-                        + " a directory enters a quota only if it has its own: copy instead."
-                        + " For Trino, set hive.temporary-staging-directory-enabled=false");
+                        + " a directory enters a quota only if it has its own: copy instead" + TRINO_ADVICE);
             default:
                 return new IOException(message);
         }

@@ -127,6 +127,8 @@ class AttachmentsTest extends InDirectory {
         assertThatThrownBy(() -> fs.create(new Path("/mistyped/a"))).hasMessageContaining(home + "/s")
                 .hasMessageContaining("cv fs mkdir :/mistyped");
         assertThat(fs.exists(new Path("/mistyped"))).isFalse();
+        assertThatThrownBy(() -> fs.mkdirs(new Path("/tmp/presto-root/query")))
+                .hasMessageContaining("hive.temporary-staging-directory-enabled=false");
     }
 
     @Test
