@@ -149,7 +149,7 @@ kill_worker() {
         rm gate
         c sync flush
         written=$(requests file)
-        c mount "$uri" :/r$name --param-file $name.params
+        c mount "$uri" :/r$name --param-file $name.params --param attributes=none # otherwise it detects our modes, at a HEAD a file
         touch gate
         id=$(c load -r :/r$name --detach --json | jq .id)
         until_ok 30 has_in_flight $((written + 16))
