@@ -51,7 +51,7 @@ check_conditional_puts() { # FILE
 
 check_exclusive() { # FILE COMMAND
     local dir=m/$bucket/$1
-    cp "$1" "$dir/temporary"
+    cp --remove-destination "$1" "$dir/temporary" # a file that a link has copied cannot change in place
     ls "$dir"
     store put "$1/$2" other
     run -1 "$2" "$dir/temporary" "$dir/$2"
