@@ -31,6 +31,7 @@ if [ ! -d "${BATS_RUN_TMPDIR:?}/bin" ]; then
     mkdir "$BATS_RUN_TMPDIR/bin"
     ln -s /usr/bin/python3 "${XDG_CACHE_HOME:-${HOME:-}/.cache}/curvine-tests/jq/bin/jq" "$BATS_RUN_TMPDIR/bin"
 fi
+export CV_USER_PATH=${CV_USER_PATH:-$PATH} # for installers, whose packages need a newer Python than the system's
 PATH=$CV_BIN:$BATS_RUN_TMPDIR/bin:$PATH
 # Nothing of who runs them: neither a cluster of theirs nor their buckets.
 unset CURVINE_CONFIG CURVINE_CONF_FILE CURVINE_MASTERS CURVINE_KEY CURVINE_KEY_FILE NO_COLOR NOTIFY_SOCKET JOURNAL_STREAM "${!AWS_@}"
