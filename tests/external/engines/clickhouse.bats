@@ -28,7 +28,7 @@ query_agrees() { # HEADING
     counted cold sql lake "$1" last
     counted warm sql lake "$1" last
     compare "ClickHouse, $1"
-    priced "ClickHouse: $1"
+    priced "ClickHouse: $1" "${requests[direct]}"
 }
 
 @test "Parquet files give the results of a direct run, through the gateway and a mount" {

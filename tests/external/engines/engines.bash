@@ -7,7 +7,7 @@
 #   chill OPTION...               attach "lake" anew, so that the cluster knows neither its names nor its data
 #   counted RUN CMD...            run CMD with its output to RUN.out, and count the bucket's requests
 #   compare WHAT                  the runs "direct", "cold" and "warm" agree, and only the cold one fetched; prints their requests
-#   priced ROW                    docs/internals/prices.md has the requests of those runs; GOLDEN=write writes them
+#   priced ROW [DIRECT]           docs/internals/prices.md has the cold and warm counts, and this one; GOLDEN=write writes them
 # shellcheck disable=SC2154
 
 setup_file() {
@@ -73,5 +73,5 @@ compare() {
 }
 
 priced() {
-    "$CV_ROOT/tests/support/compare-price" query "$1" "${requests[direct]}" "${requests[cold]}" "${requests[warm]}"
+    "$CV_ROOT/tests/support/compare-price" query "$1" "${requests[cold]}" "${requests[warm]}" "${@:2}"
 }

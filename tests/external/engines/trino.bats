@@ -86,6 +86,7 @@ scans_agree() { # CONNECTOR WAY...
         counted cold scan "$1_$way"
         counted warm scan "$1_$way"
         compare "Trino, $1, $way"
+        [ "$way" != gateway ] || priced "Trino, gateway: $1"
     done
 }
 
