@@ -44,7 +44,7 @@ python-tools: python-wheel $(if $(CV_BIN),,$(programs)) ## the package beside s3
 	$(Q)cd $(py) && CV_BIN=$(abspath $(or $(CV_BIN),$(O)/bin)) $(CURDIR)/sdk/python/tests/tools/run $(py)/dist/*.whl
 
 $(py)/free/ready: sdk/python/python.mk
-	$(Q)rm -rf $(@D) && micromamba create -q -y -p $(@D) --override-channels -c conda-forge python-freethreading=3.14.3 pip
+	$(Q)rm -rf $(@D) && micromamba create -q -y -p $(@D) --override-channels -c conda-forge 'python=3.14.7=*_cp314t' pip
 	@touch $@
 
 python-free: $(py)/free/ready build/lib/libcurvine.a $(if $(CV_BIN),,$(programs)) ## install and test the package on a free-threaded Python; needs micromamba
