@@ -88,10 +88,13 @@ static void pin_found_inode(struct cvfs_request *r)
     cvfs_submit(r, on_pinned);
 }
 
+/* A second attempt asks the master, since our cache has the removed inode until the change's response or notice. */
 static void look_up_and_pin(struct cvfs_request *r)
 {
     r->q.flags = 0;
     begin(r, CURVINE_LOOKUP);
+    if (r->scratch)
+        return cvfs_submit(r, pin_found_inode);
     cvfs_submit_or_view(r, pin_found_inode);
 }
 

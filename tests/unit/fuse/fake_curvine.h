@@ -33,6 +33,7 @@ static struct fake_curvine {
     _Atomic unsigned count, submitted, cancelled, pins; /* written under the lock, or alone; read by tests without it */
     /* Fill the results and return true to answer at once. */
     bool (*response)(struct curvine_request *q);
+    bool (*cached)(struct curvine_request *q); /* plays the cache of lookups; NULL: it is empty */
     int64_t (*pieces)(uint64_t offset, uint32_t length, struct curvine_piece *pieces, unsigned *ret_count);
     _Atomic uint32_t generation; /* pieces are stamped with 0 */
     _Atomic bool misses_cancel;  /* the next cancellation comes between two steps */
@@ -182,7 +183,7 @@ enum delegation_verdict client_delegation_lookup(struct curvine *cv, struct curv
 
 bool client_cached_lookup(struct curvine *cv, struct curvine_request *q, uint64_t now_ns)
 {
-    return false;
+    return fake.cached && fake.cached(q);
 }
 
 bool client_key_changes_users(const struct curvine *cv)

@@ -98,6 +98,23 @@ TEST(a_repeated_call_keeps_the_target_of_its_symlink)
     stop_rig();
 }
 
+static bool cache_first_symlink(struct curvine_request *q)
+{
+    q->result = 0;
+    q->attr = (struct curvine_attr){.inode = 1000, .mode = S_IFLNK | 0777, .nlink = 1};
+    return q->op == CURVINE_LOOKUP;
+}
+
+TEST(a_repeated_call_finds_the_new_symlink_while_the_cache_has_the_old_one)
+{
+    fake.cached = cache_first_symlink;
+    begin(S_IFLNK);
+    ck_assert_int_eq(call(FUSE_READLINK, look_up_and_lose("l"), NULL), -ESTALE);
+    ck_assert_int_eq(call(FUSE_READLINK, look_up_and_lose("l"), NULL), 0);
+    ck_assert_mem_eq(reply.bytes, "target", 6);
+    stop_rig();
+}
+
 TEST(the_kernel_resolves_a_removed_directory_again_before_a_change_or_a_listing_fails)
 {
     begin(S_IFDIR);
