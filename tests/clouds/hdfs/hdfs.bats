@@ -194,7 +194,7 @@ check_all() {
         [ "$(getfattr -d -e hex "m/$top/d/40" | grep '^user')" = user.bytes=0x00ff0a ]
         [ "$(getfattr -d "m/$top/d" | grep '^user')" = 'user.empty=""' ]
     done
-    cv --dir c mount "$uri" :/plain "${params[@]}"
+    cv --dir c mount "$uri" :/plain "${params[@]}" --param attributes=none
     [ "$(cat m/plain/d/link)" = '../ü b' ]
 }
 
